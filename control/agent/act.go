@@ -54,7 +54,7 @@ func (a *Agent) identify(ctx context.Context, v View) error {
 }
 
 // newIdentity returns the Identity (the content of identity.json) for a node's data directory. If the directory belongs
-// to no cluster yet, the cluster id is the one that a cluster bootstrapped by this node alone would get.
+// to no cluster yet, newIdentity computes the id of a new cluster whose only initial member is this node.
 func newIdentity(node string, d Directory) Identity {
 	id := Identity{Node: node, Disk: d.Disk, Cluster: d.Cluster}
 	if id.Cluster == "" {
@@ -66,8 +66,8 @@ func newIdentity(node string, d Directory) Identity {
 // install installs the desired binary and settings, and restarts the process at once. Unlike the roll method, which is
 // the normal way to restart a serving member, it does not move the node's leaderships away first.
 //
-// It also deletes an unfinished rollout plan if the data directory is in no cluster. Such a plan is left over from an
-// earlier data directory.
+// If the data directory belongs to no cluster, any unfinished rollout plan must be left over from an earlier data
+// directory. install deletes such a plan.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {

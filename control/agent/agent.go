@@ -19,8 +19,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// Disk is the node's data directory. The process may use it at the same time, except during
-// Claim and Bootstrap.
+// Disk is the node's data directory. Claim and Bootstrap must not be called while the node's process uses the
+// directory. The other methods may be called at any time.
 type Disk interface {
 	Describe() (Directory, error)
 	// Claim assigns an id to an empty directory. A directory that has an id keeps it.
@@ -39,8 +39,8 @@ type Files interface {
 	Fetch(ctx context.Context, p Program) error
 	// Install installs a fetched binary and the settings. If sha256 is "", the current binary stays.
 	Install(sha256 string, s Settings) error
-	// Renew re-executes the agent if a different binary has been installed, and does not return then. Otherwise it does
-	// nothing.
+	// Renew restarts the agent itself with the installed binary, if that differs from the binary that the agent is
+	// running. After a successful restart, the call never returns.
 	Renew() error
 }
 
@@ -104,7 +104,7 @@ type Agent struct {
 	progress     string    // the last message of logProgress
 }
 
-// New returns an agent with its saved state loaded. It does nothing until Run is called.
+// New creates an agent and loads its saved state. The agent does nothing until Run is called.
 func New(o Options) (*Agent, error) {
 	a := &Agent{Options: o, objects: objects{o.Bucket}}
 	return a, a.load()

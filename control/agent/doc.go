@@ -1,8 +1,8 @@
-// Package agent manages the node on one machine: it bootstraps or joins the cluster, replaces the members of lost
-// machines, and rolls out new binaries and settings.
+// Package agent manages the node on one machine. It bootstraps or joins the cluster, replaces members whose machines
+// were lost, and rolls out new binaries and settings.
 //
 // Invariants:
-//   - a cluster is bootstrapped only by the data directory that identity.json names, or by an operator's Recovery;
+//   - only the node whose data directory is named in identity.json, or an operator's Recovery, bootstraps a cluster;
 //   - no data directory is deleted, and one is set aside only if a Recovery has replaced its cluster;
 //   - the members change one at a time, and only while every group has a leader;
 //   - a member's binary or settings change only while its agent holds the restart lease.

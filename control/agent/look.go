@@ -86,13 +86,13 @@ func (v View) peerWithData() string {
 // foreign reports whether a machine's directory belongs to a cluster other than the current one.
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
-// entry returns this node's entry in the member list. Each agent publishes the member list that its node knows in its
-// report (Machine), and entry uses the newest of these lists. It ignores reports from former clusters, even if their
-// lists have higher versions.
+// entry returns this node's entry in the member list. Each agent's report (Machine) contains the member list that its
+// node knows. entry uses the newest list among the reports from the current cluster. It ignores reports from former
+// clusters, even if their lists have higher versions.
 //
-// Agents of earlier releases put no cluster id in their reports. To find out which cluster such a report is from, entry
-// takes the newest list from the reports that do have the current cluster's id (the variable named). The report counts
-// as the current cluster's if that list contains its data directory, or if there is no such list.
+// A report from an agent of an earlier release has no cluster id. So entry first finds the newest list among the
+// reports that do have the current cluster's id. It accepts a report without an id if that list contains the sender's
+// data directory, or if no such list was found.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -111,9 +111,10 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 	return newest
 }
 
-// release returns the binary and settings that the node should run now. A member keeps its installed binary until all
-// nodes have downloaded the new one, so that a rollout does not stall halfway. A new node (one that has nothing
-// installed, or is in no cluster yet) takes the new binary without waiting for the others.
+// release returns the binary and settings that the node should run now.
+//
+// A member switches to a new binary only after all nodes have downloaded it, so that a rollout does not stall halfway.
+// A node that has nothing installed, or is in no cluster yet, switches as soon as its own download is complete.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
@@ -136,8 +137,8 @@ func (v View) missingProgram() string {
 	return ""
 }
 
-// The holder of the restart lease renews it every leaseRenewal. The lease expires after leaseTimeout without a
-// renewal.
+// leaseTimeout is how long the restart lease stays valid without a renewal. leaseRenewal is how often its holder renews
+// it.
 const (
 	leaseTimeout = 5 * time.Minute
 	leaseRenewal = time.Minute
@@ -180,7 +181,7 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	return v, err
 }
 
-// storeTimeout bounds the check of the object store for cold objects.
+// storeTimeout limits how long storeUse waits for the object store.
 const storeTimeout = 15 * time.Second
 
 // storeUse reports whether a former cluster has claimed the object store or left data in it.

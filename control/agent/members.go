@@ -21,8 +21,8 @@ func changeMembers(v View) *Step {
 	return nil
 }
 
-// awaitSettled returns a Wait step while a membership change is blocked, the cluster is unhealthy, or a node has not
-// downloaded the desired binary.
+// awaitSettled keeps the agent from going idle while the cluster has not reached the desired state. It returns a Wait
+// step if a membership change is blocked, the cluster is unhealthy, or a node has not downloaded the desired binary.
 func awaitSettled(v View) *Step {
 	if s := nextMemberStep(v); s != nil {
 		return s
@@ -36,8 +36,9 @@ func awaitSettled(v View) *Step {
 	return nil
 }
 
-// nextMemberStep returns the first membership change that can be made now. Otherwise it returns a Wait step,
-// preferably one with an alarm, or nil if no change is needed.
+// nextMemberStep returns the first membership change that can be made now. If all needed changes are blocked, it
+// returns the Wait step of one of them, and prefers a step that raises an alarm. It returns nil if no change is needed,
+// or if this agent is not the one that manages the members.
 func nextMemberStep(v View) (waiting *Step) {
 	if v.Process != Serving || !v.managesMembers() {
 		return nil
@@ -100,9 +101,10 @@ func (v View) leaving(id string) *Step {
 	return nil
 }
 
-// missing handles a node whose data directory is not in the member list. If the node is not a member, the step adds it.
-// If a member has the same node id but another data directory, the step replaces that member, but only once that member
-// is unreachable. The result is nil if there is nothing to do.
+// missing returns the step that brings a node's data directory into the member list, or nil if there is nothing to do.
+//
+// If the list does not have the node's id, the step adds the node. If the list has that id with another data directory,
+// the step replaces the old member, but only once the old member is unreachable.
 func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)

@@ -21,9 +21,11 @@ const maxReplaced = 100
 
 // Record is the content of nodes/recovery/state.json: the last recovery, and the one under way.
 type Record struct {
-	// Identity is the identity of the cluster that the last recovery created. A recovery cannot rewrite identity.json,
-	// so it saves the old cluster id from that file in Overrides. As long as identity.json contains that id, agents
-	// ignore the file and use Identity.
+	// Identity describes the cluster that the last recovery created. Overrides is the cluster id that identity.json
+	// contained at that time.
+	//
+	// A recovery cannot rewrite identity.json. So as long as the file's cluster id equals Overrides, agents ignore the
+	// file and use Identity.
 	Identity  Identity `json:"identity,omitzero"`
 	Overrides string   `json:"overrides,omitempty"`
 	Source    string   `json:"source,omitempty"` // what the cluster was recovered from
@@ -38,8 +40,11 @@ type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
 	// Store and Retired show whether the recovery has changed the object store. Once it has, the recovery cannot be
-	// undone. Store is what Builder.StoreIdentity returned before any change, for comparison with its later results.
-	// Retired is the location to which the old cluster's objects were moved, or "" if they were not moved.
+	// undone.
+	//
+	// Store is the result of Builder.StoreIdentity from before any change. If a later call returns something else, the
+	// object store has changed. Retired is the location to which the old cluster's objects were moved, or "" if they
+	// were not moved.
 	//
 	// An attempt that repeats or takes over an earlier attempt keeps both values.
 	Store   string `json:"store,omitempty"`
@@ -70,8 +75,8 @@ func (r *Record) replace(clusters ...string) {
 	r.Replaced = r.Replaced[max(0, len(r.Replaced)-maxReplaced):]
 }
 
-// identity reads identity.json and the recovery record. It returns the current cluster's identity and the record. The
-// identity comes from the record if a recovery has overridden identity.json.
+// identity returns the current cluster's identity, and the Record that describes recoveries. The identity normally
+// comes from identity.json, but after a recovery it may come from the Record (see Record.Identity).
 func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 	var file Identity
 	var r Record
@@ -85,8 +90,11 @@ func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 // maxConflicts bounds the attempts of one update.
 const maxConflicts = 10
 
-// updateRecord applies a change to the latest record, and retries after a conflict. The callback may run several times,
-// and may receive its own earlier result if the response to a write was lost.
+// updateRecord reads the Record, lets the callback change it, and writes it back. After a conflict it starts over, so
+// the callback may run several times.
+//
+// A write whose response was lost can succeed and still end in a conflict. So the callback may receive a Record that
+// already contains its change.
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record

@@ -27,8 +27,8 @@ type Builder interface {
 	// Build may move the old cluster's objects to another location in the object store. It then calls onRetire with
 	// that location before it deletes any of the originals.
 	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
-	// StoreIdentity returns a non-empty string that identifies the object store's current ownership. The string changes
-	// when a restore takes the store over, or when a new cluster claims the store.
+	// StoreIdentity returns a non-empty string by which the caller can detect that the object store has a new owner.
+	// The string changes when a restore takes the store over, or when a new cluster claims the store.
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
 }
 
@@ -47,9 +47,9 @@ const (
 	// agentTimeout limits how long a recovery waits for an agent to act. If the agent must first notice a change, the
 	// recovery waits Options.Interval longer, because an idle agent polls only that often.
 	agentTimeout = 3 * time.Minute
-	// gracePolls sets how long a recovery waits for a node to stop although the operator has declared that node lost
-	// (Request.Without). The node may in fact still be running. The recovery waits for up to gracePolls polling
-	// intervals (Options.Busy), and then continues.
+	// gracePolls limits the wait for nodes that a recovery can proceed without: those declared lost (Request.Without)
+	// and those whose data directory was copied (Request.Also). Such a node may still be running, so the recovery gives
+	// it this many polling intervals (Options.Busy) to stop, and then continues.
 	gracePolls = 6
 	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout because it must also run
 	// when the recovery's context was canceled, for example by Ctrl-C.
@@ -337,8 +337,8 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 // it takes precedence over identity.json. The same write ends the pending recovery attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
-	// Update this machine's report to say that its new data directory holds data. A later recovery on another machine
-	// reads these reports to find the data that it must not overlook.
+	// Update this machine's report to say that its new data directory holds data. Otherwise a later recovery on another
+	// machine could overlook that data (see checkSurvivors).
 	version, err := o.read(ctx, machineKey(r.Node), new(Machine))
 	if err == nil {
 		err = o.write(ctx, machineKey(r.Node), version, Machine{Disk: j.Disk, HasData: true})

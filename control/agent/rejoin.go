@@ -11,7 +11,8 @@ import (
 	"ursula/control/agent/datadir"
 )
 
-// This file has the agent's side of a recovery. The type Recovery implements the operator's side.
+// The first part of this file is what an agent does during and after a recovery: it stops its node, and sets the old
+// data aside. The recovery itself is started by an operator, and is implemented by the type Recovery.
 
 // lockFile is the lock file in the agent's directory. The agent holds it during each step, and a Recovery holds it to
 // pause the agent.
@@ -147,12 +148,10 @@ func (o *Options) dropPlan() error {
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore notes the state of the object store before the recovery changes it. It saves the result of
-// Builder.StoreIdentity in the pending Attempt, unless an earlier attempt has already saved one. The reversible method
-// later compares against that value to decide whether the recovery can be undone.
-//
-// The returned function is the onRetire callback for Builder.Build. It saves the location to which Build moves the old
-// cluster's objects.
+// recordStore saves what the reversible method needs to tell whether the recovery has changed the object store. Call it
+// before the first change. It fills in two fields of the pending Attempt:
+//   - Store is set now, to the result of Builder.StoreIdentity, unless an earlier attempt has already set it.
+//   - Retired is set later by the returned function, which is the onRetire callback for Builder.Build.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {

@@ -110,8 +110,8 @@ func (r Request) check(v View) error {
 }
 
 // mayTakeOver returns an error if the given node must not start a recovery, because another node has one under way. Two
-// machines must not recover at once, because each would fence the other. To take over anyway, the operator declares the
-// other node lost (Request.Without).
+// machines must not recover at once, because each would lock the other out. To take over anyway, the operator declares
+// the other node lost (Request.Without).
 func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil
@@ -141,9 +141,11 @@ func (r Request) hasOwnData(v View) bool {
 	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
 
-// awaited returns the nodes that must stop before a recovery can proceed. These are the other nodes that hold data,
-// with two exceptions: nodes that the operator has declared lost (Request.Without), and nodes whose data directory the
-// operator has copied to this machine (Request.Also).
+// awaited returns the other nodes that hold data which the operator has not accounted for. A recovery cannot proceed
+// until these nodes have stopped.
+//
+// The operator accounts for a node by declaring it lost (Request.Without), or by copying its data directory to this
+// machine (Request.Also).
 func (r Request) awaited(v View) []string {
 	return slices.DeleteFunc(v.survivors(), func(id string) bool {
 		return slices.Contains(r.Without, id) || slices.ContainsFunc(r.Also, func(c Copy) bool { return c.Disk == v.Machines[id].Disk })

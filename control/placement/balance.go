@@ -19,9 +19,11 @@ type balancer struct {
 	stuck   map[imbalance]bool // imbalances that no move or swap reduces
 }
 
-// thresholds decide when moving a replica is worthwhile. The balancer starts with high thresholds, and lowers them
-// after its first move (hysteresis). So it takes a large imbalance to start balancing, but balancing then continues
-// until the imbalance is clearly smaller. This keeps the next small change in load from starting it again.
+// thresholds decide when moving a replica is worthwhile.
+//
+// The balancer uses strict thresholds for its first move, and looser ones for the following moves (hysteresis). So only
+// a large imbalance starts the balancing, which then continues until the imbalance is clearly smaller. This keeps the
+// next small change in load from starting it again.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
 	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
@@ -98,8 +100,8 @@ func (b *balancer) worst() (worst imbalance, found bool) {
 	return worst, found
 }
 
-// partners returns the nodes that w.node could exchange groups with. They are sorted least loaded first if w.node is
-// above its target, and most loaded first otherwise.
+// partners returns the nodes with which the imbalanced node could exchange replicas, most promising first. For an
+// overloaded node, the least loaded partners come first. For an underloaded node, the most loaded come first.
 func (b *balancer) partners(w imbalance) (others []int) {
 	for n, node := range b.nodes {
 		if n != w.node && node.holdsGroups() && node.Ready && (!w.excess || node.acceptsGroups()) {
@@ -115,8 +117,9 @@ func (b *balancer) partners(w imbalance) (others []int) {
 	return others
 }
 
-// shiftLoad moves a group from one node to another. If nodes have few groups, moving one can overshoot the target;
-// shiftLoad then swaps two groups. It returns false if neither helps.
+// shiftLoad plans to move one replica from one node to another. If the nodes have few replicas, even one move can
+// overshoot their targets. shiftLoad then tries a swap, in which another group's replica moves the opposite way. It
+// returns false if neither a move nor a swap improves the balance.
 func (b *balancer) shiftLoad(from, to int, why string) bool {
 	g, helps := b.best(from, to, amounts{})
 	if helps {
@@ -137,9 +140,12 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 // best chooses the group whose replica is the best one to move from one node to another. If the move is half of a swap,
 // reverseLoad is the load that moves in the opposite direction.
 //
-// Groups are ranked by gain: how much the move reduces the two nodes' squared deviations from their targets, per unit
-// of moved load. A move helps if its gain exceeds minGain and it creates no other imbalance. best returns the helping
-// move with the highest gain. If no move helps, it returns the one with the highest gain, and false.
+// Moves are ranked by gain: the reduction in the two nodes' squared deviations from their targets, per unit of moved
+// load. A move helps if its gain exceeds minGain and it creates no other imbalance. Among the moves that help, best
+// picks the one with the highest gain.
+//
+// If no move helps, best returns false, but still returns the group with the highest gain (noIndex if no group can
+// move). The caller can try that group in a swap.
 func (b *balancer) best(from, to int, reverseLoad amounts) (best int, helps bool) {
 	move := newMoveCost(&b.loads[from], &b.loads[to])
 	returned := move.size(&reverseLoad)
@@ -172,8 +178,9 @@ type amounts [4]float64
 // kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns, for each kind of load, the smallest divisor for computing a node's deviation from its target. The
-// deviation is (actual - target) / max(target, minShares).
+// minShares returns a threshold for each kind of load. A node's deviation is normally (actual - target) / target. If
+// the target is below the threshold, the difference is divided by the threshold instead, which makes the deviation
+// smaller.
 //
 // This keeps small loads from causing moves. With fewer than 2,500 streams per node, for example, chance alone makes
 // the nodes differ by more than the tolerance.
@@ -194,8 +201,8 @@ func (l *load) add(delta amounts, sign float64) {
 	}
 }
 
-// cost returns how much a node's imbalance changes if delta is added to its load (sign 1) or removed from it (sign -1).
-// The imbalance is the sum, over all kinds of load, of the squared deviation from the target.
+// cost returns how much the sum of a node's squared deviations changes if delta is added to its load (sign 1) or
+// removed from it (sign -1). The sum has one term for each kind of load. A negative cost is an improvement.
 func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	for kind := range delta {
 		by := sign * delta[kind] / l.unit(kind)
@@ -204,8 +211,9 @@ func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	return cost
 }
 
-// moveCost speeds up the search for the best group to move from one node to another. The effect of a move on the nodes'
-// balance is a quadratic function of the moved load. moveCost holds that function's coefficients for one pair of nodes.
+// moveCost computes how a move from one given node to another affects their balance. For each kind of load, moving an
+// amount x changes the sum of their squared deviations by linear*x + square*x*x. The coefficients depend only on the
+// two nodes, so they are computed once and reused for every group that could move.
 type moveCost struct {
 	linear, square amounts // coefficients of the moved amount and of its square
 	parts          amounts // converts an amount to a fraction of the receiver's target
@@ -245,7 +253,8 @@ func (w *moveCost) size(of *amounts) (size float64) {
 // afterwards:
 //   - it is within the tolerance of the node's target;
 //   - it is no further from the target than before;
-//   - it is less than one replica from the target. This applies only to the replica count (kind 0).
+//   - it is the replica count (kind 0), and differs from the target by less than 1. The target may be a fraction,
+//     which a whole number of replicas cannot match.
 func (l *load) fits(delta amounts, sign float64) bool {
 	for kind := range delta {
 		off := math.Abs(l.deviation(kind) + sign*delta[kind]/l.unit(kind))
@@ -282,12 +291,11 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns each node's fair share of the replicas, as a fraction of the number of groups. For example, with 3
-// replicas per group on 6 nodes, each node should hold a replica of half of the groups, so its share is 0.5. The zones
-// argument has each node's zone number.
+// shares returns, for each node, the fraction of all groups of which it should hold a replica. For example, with 3
+// replicas per group on 6 nodes, that fraction is 0.5. zones[i] is the zone number of node i.
 //
 // A group's replicas are spread evenly over the zones first, and only then over the nodes. So if the zones differ much
-// in size, the nodes in small zones get larger shares.
+// in size, the nodes in small zones get larger fractions.
 func shares(zones []int, replicas int) []float64 {
 	var sizes []int
 	for _, zone := range zones {
@@ -307,9 +315,9 @@ func shares(zones []int, replicas int) []float64 {
 // replicasPerZone returns how many replicas of a group each zone holds, on average over all groups. The sizes argument
 // is the number of nodes in each zone.
 //
-// Each group's replicas are spread evenly over the zones: every zone gets base or base+1 of them, but never more than
-// it has nodes. Which zones get base+1 varies from group to group, and larger zones are chosen more often. For example,
-// 3 replicas over two equal zones of three nodes give 1.5 for each zone.
+// Each group's replicas are spread evenly over the zones, but no zone gets more replicas than it has nodes. If the
+// replicas do not divide evenly, some zones get one extra. Which zones those are varies from group to group, and larger
+// zones are chosen more often. For example, 3 replicas over two zones of three nodes each give 1.5 for each zone.
 func replicasPerZone(sizes []int, replicas int) []float64 {
 	base := 0
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {

@@ -13,10 +13,10 @@
 //   - a group gets one move at a time;
 //   - no move leaves a group without a reachable majority;
 //   - a node that can still vote leaves a group only after its replacements are voters;
-//   - a node is promoted only when it has the log and all obtainable cold objects, and a reachable
-//     voter is removed only when a majority of the others is known to have them;
-//   - leadership never goes to a node that lags, drains, leaves, is under disk pressure or is
-//     giving up the group;
-//   - a leader that may keep its group gives it up only if that evens out the number of groups per
+//   - a learner is promoted only when it has the log and all obtainable cold objects;
+//   - a reachable voter is removed only when a majority of the other voters is known to have those objects;
+//   - leadership never goes to a node that is lagging, draining, leaving the cluster, under disk pressure or being
+//     removed from the group;
+//   - unless a leader has to give up its leadership, it is replaced only if that evens out the number of groups per
 //     leader.
 package placement

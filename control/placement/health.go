@@ -49,7 +49,7 @@ type Certificate struct {
 // Late reports whether checkpoints are overdue.
 func (h Health) Late() bool { return h.LagLimit > 0 && h.Lag > h.LagLimit }
 
-// Stored describes how much of a group's log has reached the object store.
+// Stored describes how far the object store is up to date with a group's changes, as a position in the group's log.
 type Stored struct {
 	Index  uint64 `json:"index"`            // all changes up to this log index are stored
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
@@ -83,11 +83,11 @@ func (p *movePlanner) handOff() {
 	}
 }
 
-// storeMayWork reports whether the object store might work for members that do not report its state. (Members that run
-// an earlier release do not.) Moving leaderships to such a member is pointless if the store is down for everyone. So
-// the result is true only in two cases:
+// storeMayWork guesses whether the object store works for members that run an earlier release, and so do not report the
+// store's state. Moving leaderships to such a member is pointless if the store is down for everyone. So the result is
+// true only in two cases:
 //   - some member has verified that the store works;
-//   - at most one member reports the store's state, so that a failure may affect only that member.
+//   - at most one member reports the store's state, so nothing shows that a failure affects other members too.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -113,8 +113,10 @@ func (s Status) NeedsStoreCheck() bool {
 }
 
 // LockedOut reports whether the member's access to its shared object store has been failing ever since its process
-// started. Cold.Unseen tells this apart from a later failure: it stays above 0 until the process has been able to write
-// to the store.
+// started.
+//
+// A process keeps Cold.Unseen above 0 until it has been able to write to the store. So if the store is failing and
+// Cold.Unseen is 0, the store did work earlier, and the member is not locked out.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

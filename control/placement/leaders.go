@@ -49,8 +49,10 @@ func (p *movePlanner) canLead(g Group, m Member) bool {
 }
 
 // transfer plans a leadership transfer. If the leader has reached its limit of concurrent transfers, the transfer is
-// left for a later plan. The counts in p.leads are updated in both cases, so that the limit does not affect which
-// leaders are chosen for the remaining groups.
+// postponed to a later plan.
+//
+// Even a postponed transfer is counted in p.leads, the number of groups that each member will lead. Otherwise the limit
+// would affect which leaders are chosen for the remaining groups.
 func (p *movePlanner) transfer(g Group, to, why string) {
 	p.leads[g.Leader]--
 	p.leads[to]++

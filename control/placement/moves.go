@@ -73,8 +73,8 @@ func (p *movePlanner) plan(g Group, k Kind, id, why string) {
 	p.moves = append(p.moves, Move{Group: g.ID, Kind: k, Member: id, Leader: g.Leader, Why: why})
 }
 
-// led returns the groups for which a move can still be planned: those that have a reachable leader and no planned move
-// yet.
+// led returns the groups that are led by a reachable member and have no planned move yet. Only these groups can be
+// given a move.
 func (p *movePlanner) led() (groups []Group) {
 	for _, g := range p.Groups {
 		if g.Leader != "" && p.member(g.Leader).Reachable && !p.busy[g.ID] {
@@ -191,8 +191,9 @@ func (p *movePlanner) removeNonVoting(g Group) bool {
 // mayReturn reports whether an unreachable voter should stay in the group until its replacement has become a voter. The
 // member may only be restarting.
 //
-// With an odd number of voters, removing it early gains nothing, because the quorum stays the same: two of three, or
-// two of two. It also adds a risk: with two voters left, the loss of either disk would stop the group for good.
+// With an odd number of voters, removing it early gains nothing, because the quorum does not shrink. For example, a
+// group of three voters needs two votes, and so does a group of two. The removal also adds a risk: with two voters
+// left, the loss of either disk would stop the group for good.
 func (p *movePlanner) mayReturn(g Group, m Member) bool {
 	return g.votes(m.ID) && m.stays() && len(g.Voters)%2 == 1 && p.lacksVoter(g)
 }
@@ -223,7 +224,8 @@ func (p *movePlanner) promote(g Group) bool {
 // A group should not have two joining voters. When a leader copies a new cold object to the other members, it does not
 // wait for the joining ones. So two joining voters could form a majority that lacks the newest objects.
 //
-// A learner waits only for reachable voters with a lower id, so that two members never wait for each other.
+// The learner does not wait for every joining voter, but only for one that is reachable and has a lower id. Without the
+// order by id, two joining members could each be a voter in one group, and wait for each other in the other.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)

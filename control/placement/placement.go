@@ -28,7 +28,8 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Initial returns the first placement of a cluster with these initial members.
+// Initial calls First with the number of replicas per group that the initial members are configured for. If their
+// configuration puts every group on every member, it returns the zero Placement instead.
 func Initial(founders []membership.Founder, groups int) Placement {
 	replicas, some := membership.Spread(founders)
 	if !some {
@@ -44,8 +45,8 @@ func Initial(founders []membership.Founder, groups int) Placement {
 // First returns the first placement of a cluster, which spreads the groups evenly over the initial members. The result
 // does not depend on the order of the ids, so all initial members compute the same one.
 //
-// If there are so few initial members that each must hold every group, the result is the zero Placement. That value
-// means "every group on every member", and need not be stored.
+// If there are no more initial members than replicas per group, every member holds every group. The result is then the
+// zero Placement, which has that meaning and need not be stored.
 func First(founders []string, groups, replicas int) Placement {
 	if len(founders) <= replicas {
 		return Placement{}

@@ -10,8 +10,9 @@ import (
 // Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
 // current placement.
 //
-// Plan changes a replica set by one node at a time. It makes the next change only after the group's voters match the
-// set again. As a result, most nodes in a replica set are always voters already, and so know who leads the group.
+// Plan changes a replica set by one node at a time, and normally waits until the group's voters match the set before it
+// changes the set again (see canExchange). So most nodes in a replica set are always voters of the group. This means
+// that they know who leads the group.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -47,8 +48,9 @@ func Extend(v Input, current Placement) Placement {
 	return current
 }
 
-// initialSets returns the first replica sets for a placement that has none. Each group's set consists of its current
-// voters. The result is nil if every group should stay on every member, or if some group's voters are unknown.
+// initialSets returns the replica sets to start from when a cluster stops keeping every group on every member. Each
+// group's set consists of its current voters. The result is nil if every group should stay on every member, or if some
+// group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
@@ -65,8 +67,9 @@ func (v Input) initialSets() (initialSets [][]string) {
 	return initialSets
 }
 
-// appendSets appends the current voters as the replica set of each group that has none, such as the child of a
-// split. It stops at the first group whose voters are unknown.
+// appendSets takes replica sets, indexed by group id, and appends a set for each further group, such as the child of a
+// split. A new set consists of the group's current voters, except those that are still joining the cluster. appendSets
+// stops at the first group for which it knows no such voters.
 func (v Input) appendSets(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {
@@ -279,8 +282,9 @@ func (p *planner) do(x exchange, why string) {
 // canExchange reports whether the group's replica set may be changed now. out is the node to remove, or noIndex.
 //
 // Normally the previous change must be complete, which means that the group's voters are exactly the nodes of the set.
-// But a node that was added to the set and has not become a voter may be removed again, provided that all other nodes
-// of the set are voters.
+//
+// But a newly added node may fail before it becomes a voter, and that change would then never complete. So a node that
+// is not a voter yet may be removed from the set, provided that all other nodes of the set are voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {

@@ -21,8 +21,8 @@ type Startup struct {
 // Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
 // replicas argument is the minimum number of voters per group.
 //
-// Call Pending with each new view until it returns "". The member need not be caught up in all groups in the same view,
-// because s remembers the groups in which it has caught up before.
+// Call Pending with each new view until it returns "". Once a view has shown the member as caught up in a group, that
+// group counts as caught up in all later calls. So no single view has to show the member as caught up in all groups.
 func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
@@ -64,10 +64,11 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 // continue. A member pauses the update by failing its readiness probe.
 //
 // A StatefulSet restarts its pods from the highest ordinal to the lowest, so the members with lower ordinals are still
-// to be restarted. The update must pause if one of them is reachable, and some group would lose its quorum without it.
+// to be restarted. The update must pause if one of those members is reachable, and its restart would leave some group
+// without a quorum.
 //
-// The running member with the lowest ordinal never pauses the update, so at least that one stays ready and keeps
-// getting requests.
+// The pause cannot make all members unready. The running member with the lowest ordinal has no reachable member below
+// it, so it never pauses the update, and keeps getting requests.
 func (v View) RolloutBlocked(from string, l Limits) string {
 	for _, m := range v.Members {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {

@@ -68,8 +68,9 @@ func (p *planner) leaving(nodes []int) []int {
 // choose plans the best change of a group's replica set. It tries every way to remove one node of the first list (out)
 // and add one node of the second list (in). To remove no node or add none, pass a list that holds only noIndex.
 //
-// crowdingLimit keeps the replicas spread over zones. A change is allowed only if it adds fewer than crowdingLimit
-// pairs of replicas that are in the same zone.
+// crowdingLimit keeps the replicas spread over zones. A change is allowed only if its crowding (the increase in the
+// number of replica pairs that share a zone) is below the limit. So a limit of 1 forbids making the spread worse, and a
+// limit of 0 requires improving it.
 func (p *planner) choose(g int, out, in []int, crowdingLimit int, why func(exchange) string) {
 	best := exchange{crowding: crowdingLimit}
 	for _, o := range out {

@@ -80,8 +80,8 @@ func NewReport(list uint64, unfit string, cold Cold, own []Replica) Report {
 	return r
 }
 
-// reportFormat is the version of the encoding. maxReport is the size limit in bytes, about 100 for each of 65536
-// groups.
+// reportFormat is the version of the encoding. maxReport is the size limit of an encoded report in bytes. It allows
+// about 100 bytes per group for 65536 groups.
 const (
 	reportFormat = 1
 	maxReport    = 8 << 20
@@ -115,8 +115,8 @@ func DecodeReport(data []byte) (Report, error) {
 	return r.Report, nil
 }
 
-// Cold describes how complete a node's copies of the cold objects are. The zero value means that it has all of
-// them.
+// Cold describes whether a node has access to all cold objects, either as copies on its own disk or in a shared object
+// store. The zero value means that it has all of them on its own disk.
 type Cold struct {
 	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet; all, until a shared store is writable
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks

@@ -61,9 +61,11 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate returns a reason to split the group, or "" for none. Its purpose is to free group 0 of streams, so that
-// group 0 holds only cluster metadata such as the member list. The split moves all slots of group 0 to the child. It is
-// requested only if the placement has replica sets.
+// separate returns a reason to split the group if it is group 0 and the placement has replica sets. Otherwise it
+// returns "".
+//
+// This split moves all slots of group 0 to the child. Group 0 then has no streams, and holds only cluster metadata such
+// as the member list.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -84,9 +86,9 @@ func tooLarge(g GroupLoad) string {
 // tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
 // That function returns the reason for the split, or "" for none.
 //
-// Ideally the slots are divided evenly among PerNode * nodes groups. A group is split if it has more slots than such an
-// ideal group. Adding nodes makes the ideal group smaller. All groups have similar numbers of slots, so they become too
-// large at the same time, and the number of groups doubles.
+// The cluster should have v.PerNode groups for each node, all with the same number of slots. A group is split if it has
+// over 10% more slots than that number, which typically happens after nodes were added. Groups are of similar size, so
+// they all pass this limit together, and the number of groups doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {

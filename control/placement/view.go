@@ -82,8 +82,9 @@ func (v View) wants(g Group, m Member) bool {
 	return slices.Contains(v.Placement.Of(g.ID, nil), m.ID)
 }
 
-// Limits bound how many moves run at once, so that the nodes are not overloaded. Each leader has its own allowance, so
-// that a stuck node cannot block the moves of other nodes.
+// Limits bound how many moves (Raft configuration changes and leadership transfers) run at once, so that the nodes are
+// not overloaded. The limits apply to each leading node separately, so that a stuck node cannot block the moves of
+// other nodes.
 type Limits struct {
 	Lag       uint64 // entries that a member may be behind and still count as caught up
 	Changes   int    // concurrent configuration changes
@@ -145,9 +146,9 @@ func (v View) all(cond func(Group) bool) bool {
 // Assemble builds a view from the member list, the slots and the members' reports. The reports must include this
 // node's. A member without a report counts as unreachable.
 //
-// The caller must read the state of the local replicas (own) before it requests the reports. A follower's lag is the
-// leader's log index minus the follower's. If this node leads a group and its index were read last, followers that keep
-// up would appear to lag.
+// The caller must read the state of the local replicas (own) before it requests the reports. In the opposite order, a
+// log that this node leads could grow after the followers have reported their positions. Followers that keep up would
+// then appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
@@ -239,11 +240,11 @@ func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns the current number of groups in the cluster. That is initialCount plus the children of splits, which
-// it finds in s, in the local replicas and in the reports.
+// groups returns the current number of groups in the cluster, which splits may have raised above initialCount. It
+// counts up to the highest group that appears in the slot assignment (s), the local replicas or the reports.
 //
-// During a split, s lists the child before the child exists. So that child counts only once a local replica or a report
-// shows it.
+// During a split, the slot assignment already lists the child, which may not exist yet. So that child counts only once
+// a local replica or a report shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {
@@ -292,7 +293,8 @@ func (v View) Input(replicas int, shared bool) Input {
 	return p
 }
 
-// Input reconstructs the input of Plan and the current placement, as far as the status contains them.
+// Input converts the status to the two arguments of Plan: the cluster state and the current placement. Fields that a
+// status does not contain, such as Input.PerNode, are left zero.
 func (s Status) Input() (Input, Placement) {
 	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0}
 	now := Placement{Version: s.Placement}

@@ -57,8 +57,8 @@ func (e *StuckError) Error() string {
 	return fmt.Sprintf("rollout stopped before step %d of %d, %s node %s: %s", e.Index+1, e.Of, e.Step.Do, e.Step.Node, e.Why)
 }
 
-// Run executes the remaining steps of the plan. The error is a *StuckError, an error from Save, or the cause of
-// ctx.
+// Run executes the remaining steps of the plan. It returns a *StuckError if a step times out, the error of Save if that
+// fails, or context.Cause(ctx) if ctx is canceled.
 func (e *Executor) Run(ctx context.Context, p Plan) error {
 	for i := p.Next(); i >= 0; i = p.Next() {
 		if err := e.step(ctx, p, i); err != nil {

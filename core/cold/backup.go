@@ -22,8 +22,8 @@ type backupWriter struct {
 	kick        func()
 }
 
-// backUp writes the group's parts of new backups and deletes its parts of deleted ones. It returns false if a step
-// failed or the term has changed.
+// backUp takes the next step for each of a group's backups. It writes the group's part of a new backup, and deletes the
+// part of a backup that is marked as Gone. It returns false if a step failed or the term has changed.
 func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	for _, n := range r.Backups() {
 		if n.To != 0 && !n.Gone || n.Name == "" {

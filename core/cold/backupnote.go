@@ -12,8 +12,8 @@ import (
 // BackupNotes is the key prefix of the metadata entries that record a group's named backups.
 const BackupNotes = "backup/"
 
-// BackupNote is the record of a named backup in a group's state. It tells the leader to write or delete the group's
-// part of the backup, and to keep all objects that the part may need.
+// BackupNote records a named backup in a group's state. The note tells the group's leader to write the group's part of
+// the backup, or to delete that part. It also makes the leader keep every cold object that the part may need.
 type BackupNote struct {
 	manifest.BackupID
 	Version uint64 `json:"-"`              // version of the metadata entry; 0 for a new one
@@ -32,8 +32,8 @@ func (n BackupNote) Entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: BackupNotes + n.Name, Value: value}
 }
 
-// Command returns a compare-and-set command that writes the given metadata entry. The command fails if the entry has
-// changed since the note was read.
+// Command returns a command that writes the given metadata entry, to replace or remove the note n. It is a
+// compare-and-set: the command fails if the stored entry's version is no longer n.Version.
 func (n BackupNote) Command(entry stream.MetadataSet) *stream.Command {
 	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: entry.Key, Version: n.Version}}, Sets: []stream.MetadataSet{entry},

@@ -29,7 +29,7 @@ type backupPins struct {
 	read  map[manifest.BackupID]*backupPin
 }
 
-// pinned returns a value that tells which objects must be kept for the group's current backups.
+// pinned returns the backupPins for the group's current backups.
 func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.published.backups} }
 
 // keeps reports whether any backup may need the object with the given key.
@@ -64,8 +64,8 @@ type backupLoader struct {
 	parts    backupParts
 }
 
-// nextDue returns when the next backup should be read. It returns the zero time if no backup needs reading, or while a
-// background task is running.
+// nextDue returns when the loader should next read a backup to learn which objects it needs. It returns the zero time
+// if there is no such backup, or while a background task is running.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
@@ -83,8 +83,9 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 // Until the leader has read a backup, it keeps every object that the backup might need. Reading shows which objects the
 // backup really needs. So a backup is worth reading only while it blocks the deletion of some object.
 //
-// The first read is delayed by the grace period, because the backup can still change during that time. A former leader
-// that runs release 0.2 may overwrite the group's part with an earlier root, which needs different objects.
+// The first read waits for the grace period, because the backup can still change until then. A former leader that runs
+// release 0.2 may overwrite the group's part with an earlier root. That root needs different objects, which the current
+// leader would not keep if it had already read the backup.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -138,9 +139,9 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted bytes. The digest in
-// a stream entry holds up to 63 of the stream's last bytes in clear text. The result is false if the given state shows
-// that any of those bytes have since been deleted or trimmed. It is also false after an error.
+// hasOnlyLiveDigests checks that a group's part of a backup leaks no deleted bytes through its digests. Each stream
+// entry has a digest, which holds up to 63 of the stream's last bytes in clear text. The result is false if, according
+// to the given state, any of those bytes have since been deleted or trimmed. It is also false after an error.
 //
 // Each of the part's tables is read separately. A merged read would return only each stream's newest entry, although
 // the older entries are still stored.
@@ -186,8 +187,9 @@ const partsCacheTime = time.Minute
 //   - objects of this group that its descendants' parts need. Descendants are the groups that were split from it,
 //     directly or not.
 //
-// Normally a descendant holds a shared object reference that keeps such an object from being deleted. That is not
-// enough here: a restore drops every reference that no live stream uses, even if a backup still needs the object.
+// Normally the second kind is already safe from deletion, because the descendant holds a shared object reference to it.
+// But a restore drops that reference if no live stream uses the object, even if a backup still needs it. So the group
+// that owns the object must keep it for the backup.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
@@ -213,9 +215,9 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return keys, nil
 }
 
-// load reads the parts of a backup into the cache. It fails if parts are missing, that is, if the parts do not cover
-// all slots. Parts can be missing during a migration to another store, where they arrive one by one. If load accepted
-// such a backup, the objects that a missing part needs could be deleted.
+// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots. Otherwise the
+// objects that a missing part needs could be deleted. Parts can be missing during a migration to another object store,
+// which copies them one by one.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil

@@ -73,8 +73,8 @@ func (b *Budget) checkFull() {
 	}
 }
 
-// Admit returns ErrOverBudget if n more bytes would exceed the reject watermark. It reserves nothing: the caller must
-// limit the bytes in flight between Admit and Add.
+// Admit returns ErrOverBudget if n more hot bytes would exceed the reject watermark. It reserves nothing, so the caller
+// must itself limit the bytes that Admit has accepted but that Add has not counted yet.
 func (b *Budget) Admit(n int64) error {
 	if b.hot.Load()+n > b.watermarks.Reject {
 		return ErrOverBudget
@@ -85,12 +85,12 @@ func (b *Budget) Admit(n int64) error {
 // Wake returns a channel that is signaled when the flusher should check the budget.
 func (b *Budget) Wake() <-chan struct{} { return b.wake }
 
-// alarmAt arranges to wake the flusher when b.grown reaches the given value. b.grown is the total of all bytes that
-// were ever added to the hot bytes.
+// alarmAt arranges to wake the flusher when b.grown reaches the given value. That counter sums all increases of the hot
+// bytes, and never falls.
 //
-// The alarm does not use the current number of hot bytes, because evictions and deletions can lower that number while
-// the unflushed bytes still rise. The flusher would then wake too late. b.grown never falls, and it rises at least as
-// fast as both the hot and the unflushed bytes.
+// An alarm on the hot bytes themselves could wake the flusher too late, because evictions and deletions can lower them
+// while the unflushed bytes rise. An alarm on b.grown cannot be late: neither the hot nor the unflushed bytes rise
+// faster than it does.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

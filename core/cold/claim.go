@@ -59,11 +59,12 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 // publishFailed handles a failed write to the manifest: it gives up the claim on the group's root and starts a backoff.
 //
 // It also stops the node, by calling rc.outdated, if both hold:
-//   - the store shows that another leader or cluster has taken over, or the store has a later state;
+//   - the error shows that another leader or cluster has taken over, or that the store has commands that this node
+//     lacks;
 //   - Raft confirms that this node still leads in the same term.
 //
-// The first condition alone is normal after a change of leader. But the store is never ahead of the current leader,
-// unless that leader's data is outdated, for example after a disk rollback or a restore.
+// Such an error is normal for a node that has just lost its leadership. But if the current leader gets it, that
+// leader's data directory must be outdated, for example after a disk rollback or a restore.
 func (rc *rootClaimer) publishFailed(ctx context.Context, r *replica, term uint64, err error) {
 	r.published = nil
 	final := errors.Is(err, manifest.ErrFenced) || errors.Is(err, manifest.ErrForeign) || errors.Is(err, manifest.ErrBehind)

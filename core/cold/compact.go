@@ -16,11 +16,11 @@ import (
 	"ursula/core/stream"
 )
 
-// idlePlanInterval is the interval between compaction plans for a group that does not change. The passage of time alone
-// rarely creates work.
+// idlePlanInterval is the interval between compaction plans for a group whose state does not change. It can be long,
+// because a new plan for an unchanged state rarely finds anything to compact.
 const idlePlanInterval = time.Hour
 
-// Compaction configures compaction for a Flusher without a manifest.
+// Compaction configures compaction for a Flusher that writes no checkpoints (Options.Manifest is nil).
 type Compaction struct {
 	Interval time.Duration // time between compaction plans for a group that changes; 0 means DefaultInterval
 	Shared   bool          // other nodes also read the objects, and this node's pins do not cover their reads
@@ -148,8 +148,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// Record whether all readable stale objects have been compacted. compaction.Plan always chooses stale objects
-		// first, so none is left if this plan reads from none.
+		// compaction.Plan always chooses stale objects first. So if this plan reads from no stale object, all readable
+		// stale objects have already been compacted.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -164,12 +164,12 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")
 
-// limitToDiskSpace returns as much of a compaction plan as should run with the space on the local disk. Each moved
-// range needs space, because its stream's entry is rewritten in the stream index.
+// limitToDiskSpace shortens a compaction plan to fit the free space on the local disk. Moving a range takes disk space,
+// because the stream's entry is rewritten in the stream index.
 //
-// If only a part of the plan fits, that part would create a small object, which the next plan would copy again. That is
-// worthwhile only to remove deleted bytes. So limitToDiskSpace returns a partial plan only if the plan copies from
-// stale objects. Otherwise, or if nothing fits, it returns errNoDiskSpace.
+// A shortened plan creates a small object, which the next compaction would copy again. That is worthwhile only to
+// remove deleted bytes, so only a plan that copies from stale objects is shortened. For any other plan that does not
+// fit, or if nothing fits, the error is errNoDiskSpace.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -194,9 +194,11 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	return sizes
 }
 
-// putRanges uploads a compaction's object in the background, then commits it. Until that commit, r.compactionPending
-// keeps the group from allocating another object number. The state accepts objects only in increasing order of their
-// numbers. If a flush with a higher number were committed first, the state would reject the compaction's object.
+// putRanges uploads a compaction's object in the background, then commits it.
+//
+// The group's state accepts objects only in increasing order of their numbers. It would reject this object if a flush
+// with a higher number were committed first. So r.compactionPending keeps the group from allocating another object
+// number until the commit.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
 	object, command, err := c.uploads.pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
 	if err != nil {
@@ -217,8 +219,8 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 	})
 }
 
-// keepMoved delays the deletion of a compaction's source objects, which other nodes may still be reading. It is not
-// needed with a manifest, whose grace period has the same effect.
+// keepMoved delays the deletion of a compaction's source objects, because other nodes may still be reading them. It
+// does nothing if the store has a manifest, because the grace period then delays every deletion anyway.
 func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	now := time.Now()
 	maps.DeleteFunc(r.sweep.moved, func(_ uint64, until time.Time) bool { return until.Before(now) })
@@ -246,8 +248,8 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 	c.kick()
 }
 
-// pauseCompaction postpones a group's compaction by one interval. If err reports a damaged or missing object, it
-// instead excludes that object from compaction and retries at once.
+// pauseCompaction postpones a group's next compaction by c.settings.Interval. There is one exception: if err reports a
+// damaged or missing object, it excludes that object from compaction and lets the compactor retry at once.
 func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) {
 	bad := (*unreadable)(nil)
 	switch {

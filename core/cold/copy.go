@@ -16,8 +16,8 @@ import (
 // bytes in the gap are discarded.
 const maxGap = 256 << 10
 
-// piece is a range of a stream in one source object. A compaction joins adjacent pieces of a stream into one output
-// range.
+// piece is one input of a compaction: a flushed range of a stream in a source object. The compaction joins adjacent
+// pieces of a stream into one output range. (This type is unrelated to the pieces of a page.)
 type piece struct {
 	copied   int // index of the output range that the piece belongs to
 	nth      int // position among that range's pieces
@@ -68,7 +68,8 @@ func isLost(err error) bool {
 	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
 
-// copier reads the ranges that a compaction moves. It needs memory for their bytes and for one request.
+// copier reads the ranges that a compaction moves. It holds all their bytes in memory, plus a buffer for one request to
+// the object store.
 type copier struct {
 	source
 	sizes  map[uint64]int64 // stored size of each source object
@@ -141,8 +142,9 @@ func piecesInRequest(pieces []piece) int {
 	return n
 }
 
-// readAround is like readPieces, but tolerates damage in the unneeded blocks between the pieces: after such an error it
-// splits the request in two and retries. It reports damage only if a needed block is affected.
+// readAround is like readPieces, but reports damage only in blocks that the pieces need. One request also reads the
+// unneeded blocks between the pieces. So if a request finds damage, readAround retries each half of the pieces
+// separately.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
 	if len(pieces) == 1 || !isLost(err) {

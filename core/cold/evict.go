@@ -11,7 +11,8 @@ import (
 // evictPause is the delay after a round that found nothing to evict. Without it, each append would start a round.
 const evictPause = 10 * time.Millisecond
 
-// evictor frees the memory of hot bytes without a request to the object store. It is safe for concurrent use.
+// evictor frees memory by evicting flushed bytes or by shrinking buffers. It never accesses the object store. It is
+// safe for concurrent use.
 type evictor struct {
 	budget *Budget
 	groups func() []Group // sorted by ID

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// examineDays is the period, in days, in which each object is examined once for deleted bytes.
+	// Each object is examined for deleted bytes once every examineDays days.
 	examineDays = 3
 	// maxExamined is the maximum number of objects that one background task examines.
 	maxExamined = 64
@@ -46,9 +46,9 @@ func (r *replica) tables() []uint64 {
 	return tablesOf(&r.published.root)
 }
 
-// begin selects the objects that are to be searched for deleted bytes today. Each object is due once in examineDays
-// days, on a day derived from its number. A new leader therefore follows the same schedule, without any information
-// from the previous leader.
+// begin selects the objects to search for deleted bytes today. Each object is selected once every examineDays days, and
+// its object number determines on which day. So a new leader continues the same schedule, without any information from
+// the previous leader.
 func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64) {
 	day := dayOf(now)
 	if day == e.day && !e.all {
@@ -69,8 +69,8 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 	e.marks.Stale = stale
 }
 
-// examine starts a background task that checks the next batch of objects, and records which are stale: they hold
-// deleted or trimmed bytes, or a table that the root no longer references.
+// examine starts a background task that checks the next batch of objects, and records which of them are stale. An
+// object is stale if it holds deleted or trimmed bytes, or if it holds a table that the root no longer references.
 func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	tables, from := r.tables(), source{c.store, r.ID()}
 	objects := r.compaction.examined.left[:min(len(r.compaction.examined.left), maxExamined)]

@@ -90,7 +90,8 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	return false
 }
 
-// stoppedGroup wraps a group whose last leader is stopping. It records commits instead of proposing them.
+// stoppedGroup wraps a group for its final checkpoint, while this node is stopping. Its Commit method proposes nothing
+// to Raft, and only remembers the number of the uploaded object.
 type stoppedGroup struct {
 	Group
 	term    uint64
@@ -123,10 +124,11 @@ func (r *replica) isFinal() bool {
 // markFinal sets next.Stopped if next is the root of the node's final checkpoint before it stops. It leaves other roots
 // unchanged.
 //
-// It also works around a danger from release 0.2. A final root may reference stream data in objects that were never
-// committed through Raft. To the next leader, those objects look like orphans. That leader must therefore replace the
-// root before it deletes orphans. But a leader that runs release 0.2 writes no checkpoint if its log index equals the
-// root's, and deletes the orphans anyway. So if the root has such objects, markFinal lowers its log index by one.
+// It also prevents data loss if the next leader runs release 0.2. A final root may reference stream data in objects
+// that were never committed through Raft. The next leader deletes those objects as orphans, so it must first replace
+// the root with a new checkpoint. But release 0.2 skips that checkpoint if its own log index equals the root's. So if
+// the root has such objects, markFinal lowers the root's log index by one, which forces the checkpoint. The index never
+// falls below that of the previous root.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

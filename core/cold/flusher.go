@@ -1,9 +1,11 @@
 // Package cold moves a node's older stream data to an object store and reads it back.
 //
-// It has three parts. The Budget counts the stream bytes in memory against three watermarks, and wakes the Flusher when
-// one is near. The Flusher packs unflushed bytes into cold objects, uploads them, commits their locations to the
-// group's state, evicts flushed bytes from memory, compacts small objects into large ones, and deletes unreferenced
-// objects. The Reader fetches the ranges that a read plan names, while a Pin keeps their objects from being deleted.
+// It has three parts:
+//   - The Budget counts the stream bytes in memory, and wakes the Flusher when they approach one of three watermarks.
+//   - The Flusher packs unflushed bytes into cold objects, uploads them, and commits their locations to the group's
+//     state. It also evicts flushed bytes from memory, compacts small objects into large ones, and deletes unreferenced
+//     objects.
+//   - The Reader fetches the ranges that a read plan names, while a Pin keeps their objects from being deleted.
 //
 // Invariants: bytes leave memory only after the group's state has recorded their location; an object is never deleted
 // while a state refers to it, a pending proposal may add a reference to it, or a Pin may need it; a failing object
@@ -56,8 +58,8 @@ type Options struct {
 	// no limit. It may be called concurrently.
 	Movable func(group uint32) int
 	// ScrubDigests removes trimmed bytes from the digests of a group's streams. (A digest's SHA-256 state buffers up to
-	// 63 of the stream's last bytes in clear text.) It calls left for each stream whose digest still holds trimmed
-	// bytes afterwards. It runs on a background goroutine, and may be nil.
+	// 63 of the stream's last bytes in clear text.) If a stream's digest still holds trimmed bytes afterwards, it
+	// passes the stream's name to the callback. It runs on a background goroutine, and may be nil.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
@@ -81,9 +83,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Flusher runs the jobs that write to and delete from a node's object store. Run calls the jobs in turn on one
-// goroutine, so they need no locks. Eviction also runs on a second goroutine. The other methods may be called
-// concurrently with Run.
+// Flusher runs a node's jobs that change the object store, such as flushes, checkpoints, compaction and deletions. Run
+// calls the jobs in turn on one goroutine, so they need no locks. Eviction is the exception: a second goroutine evicts
+// too. The Flusher's other methods may be called concurrently with Run.
 type Flusher struct {
 	options  Options               // with defaults
 	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
@@ -160,7 +162,7 @@ func (f *Flusher) Claimed(roots objstore.Conditional, store manifest.Identity) {
 }
 
 // Kick wakes the flusher. Call it when this node gains or loses the leadership of a group, when a replica has applied a
-// flush, and when a state has new garbage. It never blocks.
+// flush, and when a group has new garbage to delete. It never blocks.
 func (f *Flusher) Kick() {
 	dirty.Wake(f.kick)
 	f.options.Budget.checkFull()

@@ -27,7 +27,8 @@ type Group interface {
 	Publishable
 }
 
-// Publishable is the part of Group that checkpoints use. It is needed only with a manifest.
+// Publishable is the part of Group that the Flusher uses to write checkpoints, which it does only if Options.Manifest
+// is set.
 type Publishable interface {
 	// Term is the term in which this replica leads, 0 when it does not.
 	Term() uint64
@@ -35,9 +36,9 @@ type Publishable interface {
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root for a term. replacedID identifies the
-	// leadership that wrote the previous root. The group passes both values to manifest.Lineage.Pin, so that its
-	// lineage keeps the record of the leadership that wrote the current root.
+	// Claimed is called after this replica has claimed the group's root in the given term. replacedID is the ID of the
+	// lineage span whose leader wrote the previous root. The implementation must pass both values to
+	// manifest.Lineage.Pin, which keeps the span of the root's new writer in the lineage.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
@@ -76,7 +77,7 @@ type Flushable interface {
 	// NextObject returns an object number that no replica of the group has ever returned, even before a restart. If a
 	// number were used twice, a former leader's delayed upload could overwrite an object that the state references.
 	//
-	// An implementation can combine the Raft term with a counter. This replica must be the leader of that term.
+	// An implementation can build the number from a counter and a Raft term in which this replica is the leader.
 	NextObject() uint64
 
 	// Commit proposes a command which records that f.Ranges are now stored in f.Object, and returns nil once it is
@@ -104,12 +105,12 @@ type Sweepable interface {
 	//   - No proposal that names the object can still commit. This is certain for an object from an earlier term, once
 	//     the leader has applied a log entry of its own term.
 	//
-	// An implementation must first read the term, then check that it leads, and then read the state. In any other
-	// order, a replica that has just become leader could combine its new term with its outdated state as a follower.
+	// An implementation must read the term and check that it leads before it reads the state. Otherwise a replica could
+	// read an outdated state as a follower, become leader, and then treat that state as current.
 	Abandoned(object uint64) bool
 }
 
-// Chunk is a range of a stream that is in memory.
+// Chunk is a range of a stream's bytes that are in memory and are to be flushed.
 type Chunk = stream.FlushCandidate
 
 // recordEnds returns the end offsets of a chunk's records: messages for a JSON stream, appends for other streams.

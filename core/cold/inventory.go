@@ -77,8 +77,8 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 // absent returns those of the given keys that are missing from the store. It lists the store, because one request per
 // object would stall the flusher.
 //
-// A listing can omit an object that is being migrated between stores. So absent checks an unlisted key with Stat before
-// reporting it. Once Stat has confirmed one key as missing, absent trusts the listing for the remaining keys.
+// A listing can omit an object that is being migrated between stores. So absent calls Stat for each key that the
+// listing lacks, until Stat confirms that one is missing. From then on it reports unlisted keys without that check.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

@@ -18,9 +18,10 @@ type publisher struct {
 
 // publish writes the checkpoints that are due, in one round over all groups.
 //
-// After a failed upload, all uploads pause for a backoff, so the round skips the remaining groups. If every round began
-// with the same group, the last groups might never get a checkpoint from a store that fails often. So the next round
-// begins with the group that failed, or with the following group if the failed one began this round.
+// A failed upload pauses all uploads, so the round skips the remaining groups. If every round began with the same
+// group, and the store failed often, the last groups might never get a checkpoint. So the next round begins with the
+// group that failed. If that group was already the first, the next round begins with the one after it, so that one
+// failing group cannot block all others.
 func (p *publisher) publish(ctx context.Context) {
 	first := p.first
 	for i := range p.replicas.all {

@@ -24,8 +24,10 @@ type Manifest struct {
 	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
 	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
 	// Rewrite is the age at which a root's tables are replaced by one new full table; 0 means DefaultRewrite. This
-	// happens only if streams have changed since the last full table was written. The purpose is to remove the old
-	// entries of deleted streams from the store. Each entry's digest holds up to 63 bytes of stream data in clear text.
+	// happens only if streams have changed since the last full table was written.
+	//
+	// Rewriting removes the old entries of deleted streams from the store. Those entries still contain deleted data,
+	// because a stream's digest holds up to 63 of its bytes in clear text.
 	Rewrite time.Duration
 
 	// Outdated is called when this node leads a group but the object store has a later or diverged state: the node's
@@ -61,10 +63,12 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance records that a new root was written from the given cut. It also schedules these objects for deletion at
-// deleteAt, unless the new root or the cut still references them:
+// advance records that a new root was written from the given cut. It also schedules objects that are no longer needed
+// for deletion at deleteAt. There are two kinds:
 //   - the objects that the cut lists as garbage;
 //   - the objects that hold earlier tables or earlier metadata entries.
+//
+// An object of either kind is kept if the new root or the cut still references it.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -99,8 +103,9 @@ func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	}
 }
 
-// orphan schedules the deletion of an orphan: an object that the group's state does not know. It does nothing if the
-// root's tables or metadata entries are in that object. Such objects are in use, although the state may not know them.
+// orphan schedules the deletion of an object that the group's state does not know, unless the root references it. That
+// exception is needed because objects with only tables or metadata entries are never committed through Raft. They look
+// like orphans even while the root uses them.
 func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
 		p.release(key, deleteAt)

@@ -66,8 +66,10 @@ type Pin struct {
 // Release.
 func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 
-// ReadSpan reads and verifies the given number of bytes, which must not exceed coldobject.MaxRead, from a location in a
-// read plan. It returns a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store. After
+// ReadSpan reads and verifies length bytes from a location in a read plan. The length must not exceed
+// coldobject.MaxRead.
+//
+// On failure, the error is a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store. After
 // objstore.ErrNotFound the plan is outdated, and the caller should make a new one.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, size := p.reader, uint64(max(length, 0))
@@ -105,11 +107,11 @@ func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	}
 }
 
-// RecordEnds returns the stream positions within (from, to] at which the named stream's records end. It reads them from
-// the index of a cold object. The at argument is the location of the stream's byte at position from: an object, and an
-// offset in it.
+// RecordEnds returns the named stream's record ends that are greater than from and at most to. It reads them from the
+// index of the cold object that holds the stream's bytes between these two positions. The caller passes in at where
+// those bytes begin: the object, and an offset in it.
 //
-// RecordEnds returns ErrNoRange if that object does not hold all of [from, to). Other errors are as for ReadSpan.
+// RecordEnds returns ErrNoRange if the object does not hold all of those bytes. Other errors are as for ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
 	id := p.id(at.Object)
 	index, err := p.reader.index(ctx, id)
@@ -173,9 +175,11 @@ func (b *Bytes) Release() {
 	}
 }
 
-// pins lets the sweeper wait until all reads of a group that began before a given moment have ended. It counts reads by
-// era, the interval between two calls of the retire method. That method closes the current era, and signals when the
-// reads of that era and of all earlier ones have ended.
+// pins counts each group's reads in progress. Before the sweeper deletes objects, it calls retire to wait for the reads
+// that began earlier, and so may still use those objects.
+//
+// Later reads must not prolong that wait. So each call of retire starts a new counter, called an era, for the reads
+// that begin after it.
 type pins struct {
 	mu     sync.Mutex
 	groups map[uint32][]*era // oldest first; the last one is open
@@ -231,9 +235,9 @@ func (p *pins) open(group uint32) *era {
 	return eras[len(eras)-1]
 }
 
-// settle wakes those who wait for a group's earlier reads to end. Reads are counted per era, the interval between two
-// calls of retire. settle removes eras from the oldest on, and signals each one's waiter. It stops at the first era
-// that still has readers, and always keeps the current era.
+// settle notifies each caller of retire whose wait is over, because all reads that began before its call have ended. It
+// also removes the finished eras (read counters) of those calls. The newest era always stays, because it counts new
+// reads.
 func (p *pins) settle(group uint32) {
 	eras := p.groups[group]
 	for len(eras) > 1 && eras[0].readers == 0 {

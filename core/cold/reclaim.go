@@ -25,8 +25,8 @@ type reclaimer struct {
 	stalled  backoff.Gate // backs off while memory is over a watermark and nothing can be flushed
 }
 
-// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. Once memory is below
-// them, it tells the Budget after how many more appended bytes to wake the flusher again.
+// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. It then sets an alarm in
+// the Budget, which wakes the flusher again once enough new bytes have been appended.
 func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
 		grown := c.budget.grown.Load() // read first, so that no growth is missed
@@ -50,11 +50,11 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 }
 
 // shrink frees memory by moving hot bytes to smaller buffers. It returns true if that has brought memory down to the
-// evict watermark. After a failed attempt to free memory, it does nothing until the timer of backOff has expired.
+// evict watermark. It does nothing while the timer that backOff sets is running.
 //
-// This is the last resort when the node can neither evict nor flush. That can happen on a follower, because only
-// leaders flush. The follower's buffers may have more unused capacity than the leader's. The follower is then short of
-// memory while the leader sees no reason to flush.
+// Shrinking is the last resort when the node can neither evict nor flush. A follower may need it, because its buffers
+// can have more unused capacity than the leader's. The follower then runs short of memory first. It cannot flush,
+// because only leaders do, and the leader sees no reason to flush yet.
 func (c *reclaimer) shrink() bool {
 	return !c.stalled.Closed(time.Now()) && c.evictor.free(Group.Shrink) && c.budget.Hot() <= c.budget.watermarks.Evict
 }
@@ -62,8 +62,8 @@ func (c *reclaimer) shrink() bool {
 // backOff sets a timer after which the flusher tries again to free memory. Call it when no memory can be freed, because
 // the object store fails or other nodes lead the groups.
 //
-// Usually a call of Flusher.Kick wakes the flusher sooner. The timer is a safeguard against a missed call. Appends also
-// wake the flusher, but above the reject watermark the node accepts none, so the flusher could sleep forever.
+// Usually a call of Flusher.Kick wakes the flusher sooner. Without the timer, one missed call could leave the flusher
+// asleep forever. Appends cannot be relied on to wake it, because the node accepts none above the reject watermark.
 func (c *reclaimer) backOff() {
 	if now := time.Now(); !c.stalled.Closed(now) {
 		c.stalled.Fail(now)
@@ -97,9 +97,12 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 // pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. Among the groups that
 // this node can flush, it picks the one with the most unflushed bytes.
 //
-// It skips a group that has far less than an even part of the flush watermark (the watermark divided by the number of
-// groups). Flushing such a group would create a tiny object and free little memory. Most unflushed bytes are then in
-// groups that this node cannot flush, for example because other nodes lead them.
+// It skips groups with few unflushed bytes, because flushing one would create a tiny object and free little memory. The
+// threshold is a quarter of the flush watermark, divided by the number of groups. With a manifest, enough bytes to fill
+// an object always suffice.
+//
+// So the result can be nil even above the watermark. Most unflushed bytes are then in groups that this node cannot
+// flush, for example because other nodes lead them.
 func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
@@ -133,8 +136,10 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 }
 
 // mayFlush reports whether this node may upload objects for a group. With a manifest, the node must first claim the
-// group's root, so mayFlush tries that. The claim protects existing objects after a disk rollback. The rolled-back node
-// could reuse their numbers and overwrite them, but its claim fails.
+// group's root, so mayFlush tries that.
+//
+// The claim protects the store after a disk rollback. A rolled-back node has forgotten its latest objects, so it could
+// reuse their numbers and overwrite them. But such a node fails to claim the root, and so uploads nothing.
 //
 // If the claim fails because the root is damaged, mayFlush still returns true. Flushes thus continue until an operator
 // repairs the root.
@@ -142,9 +147,9 @@ func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 	if c.roots == nil {
 		return true
 	}
-	// Always claim the root of the lowest-numbered group first, in case two copies of a data directory are running.
-	// Both copies then compete for the same root, and the loser stops. Otherwise each copy could win some of the
-	// groups.
+	// Always claim the root of the lowest-numbered group first. This matters if two nodes run on copies of the same
+	// data directory. Both then compete for the same root, and the node that loses stops. If they claimed roots in
+	// different orders, each node could win some of the groups.
 	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
 			c.roots.tryClaim(ctx, first, term)

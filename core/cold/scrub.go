@@ -29,9 +29,9 @@ type scrubber struct {
 	reclaim     func(context.Context)
 }
 
-// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. It triggers the
-// necessary checkpoints, examinations, compactions and deletions immediately; on their normal schedule they would take
-// days.
+// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. The removal takes
+// checkpoints, a search of the objects for deleted bytes, compactions and deletions. On their normal schedule these
+// would take days, so a scrub triggers them immediately.
 type scrub struct {
 	report    ScrubReport
 	term      uint64
@@ -118,7 +118,8 @@ func (sc *scrubber) busy(r *replica) string {
 	return ""
 }
 
-// beginScrub writes new tables without the entries of deleted streams, and schedules an examination of all objects.
+// beginScrub is the scrub step that rewrites the manifest's tables without the entries of deleted streams. It also
+// schedules a search for deleted bytes in all of the group's objects.
 func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -143,8 +144,9 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 	return sc.releaseCopied, true
 }
 
-// releaseCopied is the scrub step that follows the compaction of the stale objects. It writes a checkpoint that no
-// longer references those objects, so that they can be deleted. It also schedules a scan for orphans.
+// releaseCopied is the scrub step that runs after compaction has copied the live bytes out of the stale objects. It
+// writes a new checkpoint, because those objects cannot be deleted while the latest checkpoint references them. It also
+// schedules a scan for orphans.
 func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -217,9 +219,11 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	return sc.findBackupsByObjects, true
 }
 
-// findBackupsByObjects is the scrub step that reports which backups keep deleted stream bytes in the store. It reads
-// the indexes of the objects that could not be deleted because backups need them. If such an object holds deleted
-// stream bytes, those backups are added to the scrub's report. Old manifest tables do not count as such bytes.
+// findBackupsByObjects is the scrub step that reports which backups keep deleted stream bytes in the store. Some
+// objects could not be deleted because backups need them. This step reads their indexes. If an object holds deleted
+// stream bytes, the backups that need it are added to the scrub's report.
+//
+// This step looks only at stream data. The next one, findBackupsByTables, checks the backups' manifest tables.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
 	s := r.scrub
 	if len(s.unneeded) == 0 {

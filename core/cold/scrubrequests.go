@@ -49,9 +49,11 @@ func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	return reports
 }
 
-// ExamineAll makes the next daily search for deleted bytes cover all objects of each group. Normally the search covers
-// only some of the objects each day. Call ExamineAll when the node may have been down for days, and so has missed
-// searches. A group's search starts as soon as this node leads the group. ExamineAll never blocks.
+// ExamineAll schedules a search for deleted bytes in all objects of each group. A group's search starts as soon as this
+// node leads the group. ExamineAll never blocks.
+//
+// The regular search covers a different subset of the objects each day. A node that was down for days has missed some
+// of these subsets, so call ExamineAll when that may have happened.
 func (f *Flusher) ExamineAll() {
 	defer f.Kick()
 	f.scrubs.mu.Lock()

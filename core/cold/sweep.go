@@ -12,8 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// These limits keep one sweep short, so that it does not delay checkpoints. A sweep does not hold up flushes, because
-// the sweeper lets them run after each deletion.
+// These limits keep one sweep short, because checkpoints have to wait until it ends. Flushes do not have to wait: the
+// sweeper runs any that are needed after each deletion.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
@@ -92,8 +92,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 // sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	// Check r.published for nil again. The collect method above also runs flushes, and a flush that fails can give up
-	// the claim on the group's root.
+	// The caller has checked that r.published is not nil, but that may have changed. The collect call above also runs
+	// flushes, and a failed flush can give up the claim on the group's root, which sets r.published to nil.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -101,9 +101,10 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// resetScans schedules another scan for orphans in each group. If the store has a manifest, it skips groups that this
-// leader has already scanned twice, because listing such a store costs money. One scan is not enough, because a former
-// leader's uploads can arrive after the first.
+// resetScans schedules another scan for orphans in each group.
+//
+// Listing a store that has a manifest costs money. So with a manifest, resetScans skips the groups that this leader has
+// already scanned twice. The second scan is needed because a former leader's uploads can arrive after the first.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
@@ -179,8 +180,9 @@ func (s *sweeper) forget(ctx context.Context, r *replica) {
 	s.kick() // there may be more garbage
 }
 
-// retire selects the next batch of garbage to delete, and reports whether there is one. It stores the batch in
-// r.sweep.retired, with a channel that is closed when the reads now in progress have ended.
+// retire selects the next batch of garbage to delete, stores it in r.sweep.retired, and reports whether there is one.
+// Reads that are now in progress may still use these objects. So the batch must not be deleted until its drained
+// channel is closed, which signals that those reads have ended.
 func (s *sweeper) retire(r *replica) bool {
 	keys := s.deletable(r)
 	if len(keys) == 0 {
@@ -277,8 +279,9 @@ func (s *sweeper) remove(ctx context.Context, key string) bool {
 // To do so, fence commits an empty flush with a new object number. The state accepts objects only in increasing order
 // of their numbers, so it rejects all lower numbers from then on.
 //
-// Without fence, an orphan of the current term would stay until the next term. An orphan on a follower's disk would
-// stay until the group flushes again.
+// Without fence, an object whose commit failed in this term would not be deleted until the next term. If the nodes keep
+// objects on their own disks, a follower's copy would stay until the group flushes again. That is because a follower
+// deletes an unknown object only once the state has accepted an object number at least as high.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {

@@ -19,12 +19,13 @@ const maxDeltas = 8
 // range's stream name. No real stream has this name, because stream names always contain a slash.
 const tableName = "table"
 
-// keptTables returns how many of a root's tables, counted from the oldest, the next root keeps. The remaining tables
-// are merged into the next checkpoint's new table. A root has one full table, followed by delta tables with changes.
+// keptTables returns how many of a root's tables the next root keeps, counted from the oldest. The next checkpoint
+// merges the other tables into its new table.
 //
-// While the root has fewer than maxDeltas delta tables, all tables are kept. Otherwise the newest table is merged, and
-// keptTables goes on to older ones. It stops at the first table that is larger than one block, and also larger than all
-// newer tables together. A large full table is thus merged only after the changes have grown to its size.
+// A root has one full table, followed by delta tables with changes. Nothing is merged until there are maxDeltas delta
+// tables. Then the newest table is merged. So is each table before it, until one is larger than both a single block and
+// all newer tables together. That table and the older ones are kept. A large full table is thus merged only after the
+// changes have grown to its size.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
 		return len(tables)
@@ -37,8 +38,9 @@ func keptTables(tables []manifest.Table) int {
 	return kept
 }
 
-// hasTables reports whether the objects with a root's tables exist. It ignores other errors: if the store is down, the
-// checkpoint fails anyway.
+// hasTables returns false if an object that holds one of the root's tables is missing. If the store fails with any
+// other error, the object counts as present. That is harmless, because a checkpoint fails anyway while the store is
+// down.
 func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool {
 	for _, object := range tablesOf(root) {
 		key := coldobject.ID{Group: root.Group, Object: object}.Key()
@@ -50,9 +52,10 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 	return true
 }
 
-// storeCut uploads the cut's unflushed bytes and a new table, and returns that table. The table has the cut's stream
-// entries. It also has the entries of the older tables in the merged argument, which it replaces. If the cut and an
-// older table both have an entry for a stream, the cut's entry wins.
+// storeCut uploads the cut's unflushed bytes and a new table, and returns that table.
+//
+// The caller passes in merged the older tables that the new one replaces. The new table combines their stream entries
+// with those of the cut. If both have an entry for a stream, the cut's entry wins.
 func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
 	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
@@ -93,9 +96,9 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	return t.table, t.layout.store(ctx)
 }
 
-// tableBuilder writes a manifest table. It buffers the table's blocks, and uploads them as a separate object whenever
-// they are enough to fill one. The blocks that remain at the end go into the checkpoint's last object, together with
-// any stream data in it.
+// tableBuilder writes a manifest table. It buffers the table's blocks. Whenever they are enough to fill a cold object,
+// it uploads them as an object of their own. The blocks that remain at the end share the checkpoint's last object with
+// any stream data that is still to be uploaded.
 type tableBuilder struct {
 	layout layout
 	writer manifest.TableWriter
@@ -112,7 +115,8 @@ func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error
 	return own.store(ctx)
 }
 
-// place moves the table's buffered blocks into the object that l is filling, and records their locations.
+// place adds the table's buffered blocks to the next cold object that the given layout will upload. It records in
+// t.table where the blocks are in that object.
 func (t *tableBuilder) place(l *layout) {
 	if blocks, size, part := t.writer.Finish(); size > 0 {
 		part.Place(l.append(Chunk{Name: tableName, To: size, Parts: blocks}))

@@ -21,8 +21,8 @@ type taskRunner struct {
 // busy reports whether a task has been started and not yet completed by poll.
 func (t *taskRunner) busy() bool { return t.task != nil }
 
-// start calls the requests function on a new goroutine. When it has returned, a later call of poll passes its result to
-// onDone. The runner must not be busy.
+// start begins a task: it runs requests, a function that calls the object store, on a new goroutine. After that
+// function has returned, the next call of poll passes its result to onDone. Call start only while t.busy() is false.
 func (t *taskRunner) start(requests func() error, onDone func(error)) {
 	invariants.Check(!t.busy(), "one background task runs at a time")
 	started := &task{make(chan error, 1), onDone}

@@ -28,9 +28,12 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before the
-	// body grows beyond smallBody, appender.precheck tests whether the command in the appends field is certain to fail.
-	// If it would fail because the stream is closed, tail is set to the stream's tail offset for the error response.
+	// The following fields are set only for the body of an append. They let a doomed append fail before its large body
+	// is read. When the body is about to grow beyond smallBody, appender.precheck tests whether the append is certain
+	// to fail.
+	//
+	// The appends field is the append's command. If the stream turns out to be closed, the tail field receives the
+	// stream's tail for the error response.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset

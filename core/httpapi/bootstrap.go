@@ -11,10 +11,11 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries limits the attempts to prepare a bootstrap response. An attempt fails if the snapshot or offset at
-// which the response starts disappears meanwhile. A new snapshot, a trim or a recreation of the stream can cause that.
-// The count of attempts restarts whenever the starting point has changed, so the limit applies only to repeated
-// failures at the same point.
+// bootstrapTries limits the attempts to prepare a bootstrap response from the same starting point, which is a snapshot
+// or an offset.
+//
+// An attempt fails if its starting point disappears meanwhile, because of a new snapshot, a trim or a recreation of the
+// stream. The next attempt then usually finds a new starting point, and the count of attempts begins again.
 const bootstrapTries = 3
 
 // bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the

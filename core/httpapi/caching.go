@@ -113,13 +113,14 @@ func (c cursors) interval() uint64 {
 	return uint64(max(0, c.now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
 }
 
-// next returns the Stream-Cursor value to send to a client at the given stream position. The client argument is the
-// cursor in the client's request, or 0. The result must be greater than that cursor. Otherwise the client could repeat
-// its URL, and get the same response from a cache again.
+// next returns the Stream-Cursor value for a response at the given stream position. client is the cursor value that the
+// client sent in its request, or 0 if it sent none. The result must be greater than that value. Otherwise the client
+// could repeat its URL, and get the same response from a cache again.
 //
-// Normally the result is the number of the current interval. If the client's cursor has already reached that number,
-// the result is the next higher number that isStop accepts. The accepted numbers depend only on the position. So
-// clients with different cursors soon arrive at the same one, and a cache can collapse their requests.
+// Normally the result is the number of the current time interval. If the client's value has already reached that
+// number, next counts up from the client's value to the first one that isStop accepts. All clients at one position stop
+// at the same values. So clients that sent different values soon get the same one, and a cache can collapse their
+// requests.
 func (c cursors) next(client, position uint64) uint64 {
 	now := c.interval()
 	if client < now {
@@ -131,9 +132,10 @@ func (c cursors) next(client, position uint64) uint64 {
 	return client
 }
 
-// isStop reports whether cursors.next may choose the given Stream-Cursor value when it has to move a client's cursor
-// forward. A pseudo-random quarter of all values qualify, and the choice is the same for all clients at one stream
-// position. So clients with different cursors soon land on the same value, and their URLs can share a cache entry.
+// isStop reports whether cursors.next may stop at the given Stream-Cursor value when it counts up from a client's
+// value. A pseudo-random quarter of all values are stops. Which ones depends only on the stream position, so all
+// clients at that position have the same stops. They soon land on the same value, and their URLs can then share a cache
+// entry.
 func isStop(cursor, position uint64) bool {
 	return rand.NewPCG(position, cursor).Uint64()%4 == 0
 }

@@ -39,7 +39,8 @@ func acceptsGzip(lines []string) bool {
 	return gzip > 0 && gzip >= weights["identity"]
 }
 
-// weightsOf returns the items of an Accept header, or one like it, with their weights.
+// weightsOf parses a header that lists weighted items, such as Accept or Accept-Encoding. It maps each item's name, in
+// lower case, to its weight (q value).
 func weightsOf(lines []string) map[string]float64 {
 	weights := map[string]float64{}
 	for _, line := range lines {
@@ -64,8 +65,8 @@ func weight(parameters string) float64 {
 	return q
 }
 
-// compressor gzips a response body, one piece of a page at a time. It keeps none of the earlier data between pieces, as
-// gzip normally would. So a slow client ties up only the memory of one piece.
+// compressor gzips a response body, one piece of a page at a time. Normal gzip keeps a window of earlier data, but
+// compressor keeps nothing between pieces. So a slow client ties up only the memory of one piece.
 type compressor struct {
 	zip *gzip.Writer
 	out bytes.Buffer
@@ -77,7 +78,8 @@ func newCompressor() *compressor {
 	return c
 }
 
-// add compresses parts. The result is valid until the next call.
+// add compresses the next piece of the body, given as parts. If last is true, it also ends the gzip data. The result is
+// valid until the next call.
 func (c *compressor) add(parts [][]byte, last bool) [][]byte {
 	c.out.Reset()
 	_, _ = c.zip.Write(bytes.Join(parts, nil)) // a Buffer never fails

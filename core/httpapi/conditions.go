@@ -76,9 +76,11 @@ func streamCondition(tags []string) *stream.Condition {
 	return &stream.Condition{Match: tags}
 }
 
-// versionOf converts the entity tag of a page (see pageTag) into the version that the whole stream had when the page
-// was read. This lets a client use a page's tag in If-Match. It returns false for a weak or malformed tag. It also
-// returns false if more data followed the page (flag "m"), because the tag then does not show where the tail was.
+// versionOf extracts a stream.Version (incarnation, tail and closed flag) from the entity tag of a page (see pageTag).
+// This lets a client use a page's tag in If-Match, which compares versions of the whole stream.
+//
+// That works only for a page that ended at the tail. versionOf therefore returns false if the tag has the flag "m",
+// which means that more data followed. It also returns false for a weak or malformed tag.
 func versionOf(tag string) (v stream.Version, ok bool) {
 	fields := strings.Split(strings.Trim(tag, `"`), ":")
 	if len(fields) < 3 || slices.Contains(fields[3:], "m") {
@@ -103,7 +105,8 @@ func ifNoneMatch(head http.Header) ([]string, error) {
 	return tags, err
 }
 
-// attributesCondition returns the condition of a request for attributes, or nil.
+// attributesCondition parses the If-Match and If-None-Match headers of a request that sets a stream's attributes. It
+// returns nil if the request has neither.
 func attributesCondition(head http.Header) (*stream.Condition, error) {
 	match, err := headerTags(head, hIfMatch)
 	if err != nil {

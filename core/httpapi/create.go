@@ -191,8 +191,9 @@ func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
 	return fork, nil
 }
 
-// parseSource parses the path of a fork's source: a URL path, or the stream's path in the
-// fork's bucket. It is percent-decoded as request URLs are.
+// parseSource returns the name of a fork's source, given the value of the Stream-Forked-From header. A value that
+// begins with "/" is the source's URL path. Any other value is relative to the fork's bucket. Both forms are
+// percent-decoded like a request URL.
 func parseSource(from, bucket string) (stream.Name, error) {
 	whole := from
 	switch {
@@ -224,8 +225,9 @@ func forkSourceError(err error) error {
 	return err
 }
 
-// checkAbsent applies If-None-Match to the outcome of a create. Checking after the create is safe: the condition can
-// fail only if the stream already existed, and in that case the create has changed nothing.
+// checkAbsent evaluates If-None-Match after a create has run. It takes the create's result and error, and returns them
+// unchanged unless the condition fails. Checking this late is safe: the condition can fail only if the stream already
+// existed, and in that case the create has changed nothing.
 func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
 	if tags == nil || result.Created {
 		return result, err

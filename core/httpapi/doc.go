@@ -1,7 +1,7 @@
 // Package httpapi serves the Durable Streams Protocol over HTTP.
 //
-// It implements the verbs, headers, query parameters and limits of requests, paging and caching, long-poll and
-// Server-Sent Events, and the table from its errors to status codes (errors.go). PROTOCOL.md is the specification;
+// It implements the protocol's methods, headers, query parameters and limits, as well as paging, caching, long-poll and
+// Server-Sent Events. errors.go maps errors to status codes. PROTOCOL.md is the specification;
 // docs/reference/protocol-notes.md lists the choices that it leaves open. docs/use/extensions.md describes the
 // extensions, such as buckets, snapshots and transactions.
 //
@@ -10,8 +10,8 @@
 //   - a live reader starts watching for changes before it reads the stream, so it misses no change between the read and
 //     the wait;
 //   - every response carries the security headers, including error responses;
-//   - every wait has a bound: for memory, on a live connection, for a slow reader.
-//     Package pace bounds slow request bodies;
+//   - no request waits forever, whether for memory, for new data on a live connection, or for a client that reads
+//     slowly. Package pace limits the wait for a slow request body;
 //   - an SSE event is encoded once and shared by its readers, except where a client needs its own Stream-Cursor value.
 //
 // The package reads and writes streams through the interfaces of package store, and waits at tails through package

@@ -173,8 +173,8 @@ func writeProblem(w http.ResponseWriter, err error) int {
 	return p.Status
 }
 
-// problemOf describes err for clients. The text of an error that is not in the table stays in the
-// log, because it may name files and addresses.
+// problemOf converts err into the problem document for a client. If err is not in errorTable, the document omits its
+// text, which may name files and addresses. That text is only for the server's log.
 func problemOf(err error) problem.Problem {
 	rule := errorTable.Match(err)
 	switch rule.Err {

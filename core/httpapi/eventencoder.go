@@ -48,7 +48,7 @@ func (enc *eventEncoder) describeData(head http.Header) {
 // sent returns the position after the bytes that were sent, where a reconnect would resume.
 func (enc *eventEncoder) sent() uint64 { return enc.pos - uint64(enc.nHeld) }
 
-// next returns the position enc.sent() as an offset.
+// next returns the offset after the bytes that were sent, where a reconnect would resume.
 func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
 
 // exceeds reports whether any of the stream changes has more bytes than the client allows in one SSE event.
@@ -58,14 +58,16 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	})
 }
 
-// shared returns the given stream changes as SSE bytes that are encoded once for all readers of the stream. It returns
-// nil if this client needs its own encoding, which is so in each of these cases:
-//   - there is more than one change;
+// shared returns the SSE encoding of a stream change that all readers of the stream share. It returns nil if this
+// client needs its own encoding, which is so in each of these cases:
+//   - entries has more than one change;
 //   - the change begins or ends inside a UTF-8 character;
 //   - the client reads by record number or as NDJSON;
 //   - the client needs its own Stream-Cursor value;
-//   - the change has no data. Such a change may close a fork that has no bytes of its own. The client must then get an
-//     offset with the incarnation of the fork's source, but the shared bytes have the fork's incarnation.
+//   - the change has no data.
+//
+// The last case matters when a fork is closed before anything was appended to it. Its tail offset then still has the
+// incarnation of its source. The shared encoding would give the client an offset with the fork's incarnation instead.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil

@@ -52,8 +52,9 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// openReader returns a live reader with its first page. It returns a nil reader and no error if the client is at the
-// end of a closed stream and already knows that. In that case openReader has written the response itself.
+// openReader returns a live reader with its first page. A client may reconnect at the end of a closed stream, with a
+// Last-Event-ID that shows it has already been told of the close. openReader then responds with 204 itself, and returns
+// a nil reader and no error.
 func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) (*liveReader, *store.Page, error) {
 	if err := q.resume(r.Header); err != nil {
 		return nil, nil, err

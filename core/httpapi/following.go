@@ -116,9 +116,8 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 // admitList reads the list of streams to follow from the request body, and counts those streams against the client's
 // limits.
 //
-// A stream that the client may not read does not count against the limit on followed streams. The server must still
-// remember such a stream until it has sent an error event for it. admitList charges that memory to the budget for
-// responses.
+// A stream that the client may not read does not count against the limit on followed streams. But its name stays in
+// memory until the server has sent an error event for it. admitList charges that memory to the budget for responses.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)

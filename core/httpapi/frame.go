@@ -14,7 +14,8 @@ type frame struct {
 	held    int // number of bytes omitted at the end because they are an incomplete character
 }
 
-// encoder encodes a stream change for SSE. Its result is always a *frame.
+// encoder encodes a stream change for SSE. Its result is always a *frame. The result type is any because
+// feed.Entry.Shared requires that signature.
 type encoder func(*stream.Event) any
 
 // frameEncoders encodes each stream change as SSE events (a frame) that all live readers of the stream can share.
@@ -66,7 +67,7 @@ func frameSize(e *stream.Event, encoding sse.Encoding) int {
 	return n + eventOverhead
 }
 
-// eventOverhead is about the size of a data event and its control event without data.
+// eventOverhead estimates the bytes of an SSE data event and its control event, not counting the stream data.
 const eventOverhead = 300
 
 // appendData appends an SSE data event to dst. It appends nothing if all parts are empty.

@@ -15,11 +15,11 @@ import (
 	"ursula/docs"
 )
 
-// Handler is the protocol as an http.Handler. Do not mount it in an http.ServeMux, which
-// redirects paths with "//" and dot segments. The server must disconnect clients that do
-// not read their responses (package pace).
+// Handler is the http.Handler that serves the Durable Streams Protocol. Do not mount it in an http.ServeMux, which
+// redirects paths with "//" and dot segments. The HTTP server must disconnect clients that do not read their responses
+// (see package pace).
 //
-// Handler itself only routes. Each kind of request has a type of its own, which New wires up.
+// Handler itself only routes requests. Each kind of request has its own handler type, and New creates those handlers.
 type Handler struct {
 	tracker      *requestTracker
 	readOrigins  readOrigins

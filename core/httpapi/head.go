@@ -32,8 +32,9 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	return err
 }
 
-// setAge sets the Age header to the seconds since the stream's state was last known to be current. It sets no header if
-// the state is current. The state can be old if it came from a cache or a checkpoint, and no node has confirmed it.
+// setAge sets the Age header to the seconds since the stream's state (info) was last known to be current. A node's
+// answer is always current, and gets no header. The state can be old when an edge answers from a cache or a checkpoint
+// without asking a node.
 func setAge(head http.Header, info *stream.Info) {
 	if info.Age > 0 {
 		setUint(head, "Age", uint64(info.Age))

@@ -91,7 +91,7 @@ var (
 	byAffinity       = []string{tokenAffinity}
 )
 
-// vary adds request headers to those that the response depends on.
+// vary adds the given header names to the Vary header of a response.
 func vary(head http.Header, names []string) {
 	if known := head["Vary"]; known != nil {
 		names = slices.Concat(known, names)

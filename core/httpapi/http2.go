@@ -24,10 +24,10 @@ const (
 	// Chromium opens at most 256 HTTP/2 streams, whatever the server announces.
 	maxChromiumLiveStreams = 250
 
-	// goAwayAfter is measured from the first live read that an HTTP/2 connection refuses. Once this time has passed,
-	// each further refusal also sends GOAWAY, which makes the client use another connection. Without GOAWAY, a client
-	// with a connection pool would retry on this connection forever, because the connection appears to have free HTTP/2
-	// streams.
+	// goAwayAfter is the delay before a client is told to leave an HTTP/2 connection that has too many live reads. The
+	// delay starts when the server first refuses a live read on the connection. After the delay, each refusal also
+	// sends GOAWAY, which makes the client use another connection. Without GOAWAY, a client with a connection pool
+	// would retry on this connection forever, because the connection appears to have free HTTP/2 streams.
 	goAwayAfter = 5 * time.Second
 )
 
@@ -46,8 +46,8 @@ func ConnContext(ctx context.Context) context.Context {
 }
 
 // takeLiveStream counts a live read against the limit for its HTTP/2 connection. At the limit it returns
-// feed.ErrTooManyWaiters. When the read ends, the caller must call release on the result. The result is nil if no limit
-// applies, and release accepts that.
+// feed.ErrTooManyWaiters. Otherwise it returns the connection's counter, or nil if no limit applies. When the read
+// ends, the caller must call the counter's release method, which is safe to call on nil.
 func takeLiveStream(w http.ResponseWriter, r *http.Request) (*liveStreams, error) {
 	if r.ProtoMajor != 2 || isProxied(r.Header) {
 		return nil, nil

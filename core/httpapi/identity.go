@@ -41,8 +41,8 @@ func (ids identities) set(head http.Header, info *stream.Info) {
 }
 
 // describeCreation sets the response headers that give a stream's identity and creation time. The identity lets a
-// client tell the stream from others of the same name. A copy of a stream keeps the identity, so the creation time is
-// needed to tell the copy from the original.
+// client tell the stream from others of the same name. But a copy made by "ursula stream copy" has the same identity as
+// the original, although the original's offsets are not valid in it. The creation time tells those two apart.
 func (ids identities) describeCreation(head http.Header, info *stream.Info) {
 	ids.set(head, info)
 	head[hCreatedAt] = []string{time.UnixMilli(info.Created).UTC().Format("2006-01-02T15:04:05.000Z")}

@@ -24,9 +24,9 @@ type input struct {
 //   - appends and deletes ignore the headers meant for a create;
 //   - writes ignore the parameters that limit reads.
 //
-// The TypeScript and Python clients need this. They have a handle object for each stream, and send the headers and
-// parameters configured on that handle with every request. The handle is their only way to send extension headers, and
-// their documentation uses it to create forks and set TTLs.
+// The TypeScript and Python clients need this. In these libraries, an application configures headers and parameters on
+// an object that represents a stream. The library then sends all of them with every request for that stream. It offers
+// no other way to send extension headers, and its documentation creates forks and sets TTLs this way.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -226,8 +226,9 @@ func isEscaped(pair string) bool {
 	return err == nil && !strings.Contains(pair, ";")
 }
 
-// checkPosition validates the position in the URL of a snapshot or trim (retention) request. The URL may give an offset
-// or a record number, but not both. Outside the built-in bucket, the offset must be in the path and not in the query.
+// checkPosition validates how a snapshot or trim (retention) request names its point in the stream. The URL may give an
+// offset or a record number, but not both. Only the built-in bucket accepts the offset as a query parameter. In other
+// buckets it must be part of the path.
 func checkPosition(query url.Values, t target) error {
 	switch {
 	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent

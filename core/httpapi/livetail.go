@@ -11,7 +11,8 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// ended is an additional feed.Status, which liveReader.tail returns if the connection must end.
+// ended is the status that liveReader.tail returns if the connection must end. Package feed does not define or return
+// this value.
 const ended feed.Status = -1
 
 // tail sends the stream changes that the change feed has buffered, and returns feed.Idle when none is left. It returns
@@ -99,7 +100,8 @@ func within(d time.Duration, grant access.Grant) time.Duration {
 	return min(d, time.Until(grant.Until))
 }
 
-// hangUp is called by another goroutine when the client has left. It makes the timer fire.
+// hangUp is called by another goroutine when the client has disconnected. That goroutine may not close the reader
+// itself. So hangUp sets a flag and makes the timer fire, and tick then ends the connection.
 func (r *liveReader) hangUp() {
 	r.hungUp.Store(true)
 	r.timer.Reset(0)

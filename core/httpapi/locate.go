@@ -14,7 +14,8 @@ type locator struct {
 	records store.Seeker // nil if this server must forward reads by record number
 }
 
-// position returns a stream's state, and the position of the offset or record that a subresource's URL names.
+// position serves requests for a subresource, such as a stream snapshot, whose URL contains an offset or a record
+// number. It converts that offset or number into a byte position, and also returns the stream's state.
 func (l *locator) position(r *http.Request, t target) (info stream.Info, at uint64, err error) {
 	if record := r.URL.Query().Get("record"); t.at == "" && record != "" {
 		return l.positionOfRecord(r, t, record)
@@ -90,8 +91,9 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords looks up the offset after the last record of an append. It finds that record by its number, from
-// result.Records. It returns false if the lookup fails, or if the stream no longer has that position.
+// endOfRecords returns the offset at which an append ended. It derives the offset from the append's record numbers,
+// because result.Next may belong to a later append (see alignDuplicate). It returns false if the lookup fails, or if
+// the stream no longer has that position.
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

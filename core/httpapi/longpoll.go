@@ -11,7 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// maxPoll bounds the bytes of one long-poll. A larger JSON message is sent whole.
+// maxPoll limits the bytes of data in one long-poll response. A single JSON message that exceeds the limit is still
+// sent whole.
 const maxPoll = 1 << 20
 
 // usualBatch is the number of stream changes that a live reader can fetch at once without allocating.
@@ -100,9 +101,9 @@ func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout 
 	return true
 }
 
-// await waits for the stream to change after the given empty page, and adds the new data to that page. It returns stale
-// = true if the data must be read from the stream instead, because the change feed lacks some of it or it exceeds
-// maxBytes.
+// await takes an empty page, waits for the stream to change, and adds the new data from the change feed to the page. If
+// the feed lacks some of that data, or the data exceeds maxBytes, await adds nothing and returns true. The caller must
+// then read the data from the stream.
 func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {

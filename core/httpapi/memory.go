@@ -46,8 +46,8 @@ type reservation struct {
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer is the state through which other requests can abort an upload or download when they need its memory. Each
-// reservation that holds memory has one. Other requests may access the transfer, but not the rest of the reservation.
+// transfer represents an upload or download that has reserved memory. Other requests use it to evict (abort) the upload
+// or download when they need that memory. It is the only part of a reservation that they may access.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -78,8 +78,8 @@ func (t *transfer) Evict() bool {
 	return t.evict()
 }
 
-// evict aborts the upload or download by interrupting t.source. It does nothing while t.source is nil. It reports
-// whether the transfer has been evicted, by this call or an earlier one. The caller holds memory.mu.
+// evict aborts the upload or download, unless it currently cannot be interrupted (t.source is nil). It reports whether
+// the transfer has been evicted, by this call or an earlier one. The caller holds memory.mu.
 func (t *transfer) evict() bool {
 	if t.source != nil {
 		t.source.Interrupt()
@@ -89,9 +89,8 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop makes the transfer ineligible for eviction. It clears t.source, through which an eviction would abort the upload
-// or download. It also removes t from the list that is checked for stalls. The upload or download itself continues. The
-// caller holds memory.mu.
+// stop exempts the transfer from eviction and from the check for stalls. It does not stop the upload or download
+// itself. The caller holds memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -99,9 +98,10 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset sets t.source, the object that an eviction interrupts. If source is nil, the transfer cannot be evicted. reset
-// also stops checking the transfer for stalls, until the next markProgress. If the transfer has already been evicted,
-// reset does not set t.source, and returns true.
+// reset changes what an eviction of the transfer will interrupt. A nil source means that the transfer cannot be
+// evicted. In either case, the transfer does not count as stalled until the next markProgress.
+//
+// If the transfer has already been evicted, reset ignores source and returns true.
 func (t *transfer) reset(source interrupter) (evicted bool) {
 	t.memory.mu.Lock()
 	defer t.memory.mu.Unlock()
@@ -150,12 +150,12 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting runs a callback that waits for a resource of the server, such as memory. The reservation must be larger
-// than freeBody.
+// whileWaiting calls wait, a function that blocks until the server has a free resource, such as memory. The reservation
+// must be larger than freeBody.
 //
-// The client is not to blame for this wait, so the request is not evicted for being stalled meanwhile. It can still be
-// evicted in favour of a client that uses less memory. An eviction cancels the callback's context, and whileWaiting
-// then returns errEvicted. Otherwise it returns ctx.Err().
+// The client is not to blame for this delay, so the request does not count as stalled meanwhile. It can still be
+// evicted in favour of a client that uses less memory. In that case the context passed to wait is canceled, and
+// whileWaiting returns errEvicted. Otherwise it returns ctx.Err().
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -210,8 +210,8 @@ func (m *memory) evictStalled(n int64) {
 
 // markProgress records that the upload or download has made progress, and so is not stalled.
 //
-// source is the object on which the request may block next, usually its body or its connection. If source has an
-// Interrupt method, other requests that need the memory may from now on abort this request by calling it.
+// source is what the request will read from or write to next, usually its body or its connection. If source implements
+// interrupter, the request can be evicted from now on: another request that needs the memory may call source.Interrupt.
 func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return

@@ -15,7 +15,8 @@ import (
 const (
 	// multipartBuffer is how many bytes of a multipart response are written to the client at a time.
 	multipartBuffer = 64 << 10
-	// multipartOverhead estimates the bytes of boundaries and headers around a few parts.
+	// multipartOverhead is the room that a write buffer gets for multipart boundaries and part headers, in bytes. It is
+	// enough for a response with a few parts.
 	multipartOverhead = 1 << 10
 )
 
@@ -108,7 +109,8 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	}
 }
 
-// json adds messages of a JSON stream, without the separator that is stored after each.
+// json writes one piece of a JSON stream to the multipart response. Each message becomes one part of the response,
+// without the separator that is stored after it.
 func (p *multipartWriter) json(piece *store.Piece, _ uint64) {
 	for _, part := range piece.Parts {
 		for len(part) > 0 {

@@ -34,12 +34,15 @@ type Options struct {
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves requests below __ds; default: 404
 
-	// IsTail reports whether both of these hold:
-	//   - the given offset is probably the tail of an open stream;
-	//   - the stream's next change will wake the readers that wait through Options.Tails.
+	// IsTail lets a long-poll skip its first read. A long-poll normally reads the stream, and waits if there is no
+	// data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one change wakes then read
+	// at the same time, and can share one read.
 	//
-	// A long-poll normally reads the stream before it waits. If IsTail returns true, the long-poll waits first, so that
-	// all readers that one change wakes can share a read. Default: always false.
+	// IsTail returns true if both of these hold:
+	//   - The given offset is probably the tail of an open stream.
+	//   - The stream's next change will wake the readers that wait through Options.Tails.
+	//
+	// Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
 	// Level returns the cluster's feature version. It must not block. Default: the newest version that this build

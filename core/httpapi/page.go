@@ -18,8 +18,9 @@ const responseStall = 5 * time.Second
 // writeDeadline sets the write deadline of a response, to interrupt a client that does not read.
 type writeDeadline func(time.Time) error
 
-// newWriteDeadline returns the function that sets w's write deadline. Other requests use that function to abort the
-// response when they need its memory. So the result is nil if the response has reserved no memory.
+// newWriteDeadline returns the function that sets w's write deadline. Other requests call it to abort the response when
+// they need the response's memory. If the response has reserved no memory, they have no reason to abort it, and
+// newWriteDeadline returns nil.
 func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 	if mem.all == 0 {
 		return nil
@@ -67,9 +68,9 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 
 // loadEvents reserves memory for a page that will be sent as SSE events, and reads the page's first piece.
 //
-// If maxRecords is not 0, the caller encodes the whole page at once, which needs three times the page's size in memory.
-// loadEvents reserves that much only if the page is larger than one piece, which happens when it holds a single large
-// record.
+// Normally it reserves memory for at most one piece. A nonzero maxRecords means that the caller will encode the whole
+// page at once. If such a page is larger than one piece, because it holds a single large record, loadEvents reserves
+// the three times its size that encoding needs.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
@@ -95,8 +96,9 @@ func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page,
 	head["Etag"] = []string{tag}
 }
 
-// writePage streams a page to the client, starting with the piece that is already loaded. The length is sent first, and
-// the connection is aborted if the rest cannot be read, so a client never mistakes a partial page for a complete one.
+// writePage streams a page to the client, starting with the piece that is already loaded. If a later piece cannot be
+// read, writePage aborts the connection. The client then gets fewer bytes than Content-Length says, or an unfinished
+// response of unknown length, so it never mistakes a partial page for a complete one.
 func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, lines bool) {
 	body := newPageBody(page, lines)
 	if p.compresses(r, page) {
@@ -176,7 +178,8 @@ func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setUint(head, "Content-Length", size)
 }
 
-// parts returns the encoded bytes for the page's current piece. They are copied only if they are compressed.
+// parts returns the encoded bytes for the page's current piece. They are copied only if they are compressed or
+// converted to NDJSON.
 func (b *pageBody) parts() [][]byte {
 	parts := b.plain()
 	if b.compressor != nil {

@@ -31,8 +31,8 @@ type readHandler struct {
 	sse       *sseHandler
 }
 
-// get serves a GET of a stream. If the requested offset is trimmed or belongs to another stream, get adds a hint on
-// where the client can continue. The grant is ended when the response ends.
+// get serves a GET of a stream. If the requested offset is trimmed or belongs to another stream, the error response
+// tells the client where it can continue. The grant is ended when the response ends.
 func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	err := h.read(w, r, t, grant)
 	h.advisor.suggestBootstrap(w, r, t, err)
@@ -155,8 +155,8 @@ func (h *readHandler) describe(head http.Header, r *http.Request, page *store.Pa
 	}
 }
 
-// setPosition sets the headers that describe where the page ends: the next offset, and whether the stream is up to date
-// or closed there.
+// setPosition sets the headers that describe where the page ends: the next offset, whether the page reaches the tail,
+// and whether the stream is closed there.
 func setPosition(head http.Header, page *store.Page) {
 	setOffset(head, page.Info.At(page.Next))
 	setAge(head, &page.Info)
@@ -218,13 +218,14 @@ func describeStart(head http.Header, info *stream.Info, q *query) {
 // earliest reports whether q reads from offset -1, which is also the default.
 func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by == byOffset }
 
-// relative reports whether a trim can move the position at which q starts. That is so for a read from offset -1, and
-// for a read of the last records (tail_records) without an explicit offset.
+// relative reports whether q's start depends on what the stream still retains, so that q simply starts later after a
+// trim. That is so for a read from offset -1, and for a read of the last records (tail_records) without an explicit
+// offset.
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
-// followRetention runs a read by calling serve, and retries the read if a concurrent trim removed its start. It retries
-// only reads that can simply start later, such as one from offset -1, the earliest retained data. It gives up once the
-// earliest retained offset no longer moves.
+// followRetention runs a read by calling serve. If a concurrent trim removes the data at which the read starts,
+// followRetention retries it, provided that the read may start later (see query.relative). It gives up if a retry fails
+// although there was no further trim. It does not retry a read from offset -1 if the stream has a snapshot.
 //
 // serve gets nil on the first attempt, and the stream's current state on retries. If serve returns an error, it must
 // not have written a response.

@@ -13,7 +13,7 @@ import (
 	"ursula/core/stream"
 )
 
-// tokenRecords is the Stream-Extensions value that advertises that the records of a stream have numbers.
+// tokenRecords in the Stream-Extensions header tells a client that it can read the stream by record number.
 const tokenRecords = "json-record-coordinates-v1"
 
 // Errors of reads by record number.
@@ -74,7 +74,8 @@ func describeRetained(head http.Header, info *stream.Info) {
 	setRetained(head, info)
 }
 
-// setRetained sets the earliest offset that a stream retains, and its range of records if they have numbers.
+// setRetained sets the header with the stream's earliest retained offset. If the stream numbers its records, it also
+// sets the headers with the range of retained record numbers.
 func setRetained(head http.Header, info *stream.Info) {
 	setRetainedOffset(head, info)
 	if info.Counted {
@@ -83,7 +84,8 @@ func setRetained(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeHistory sets the headers of a HEAD response about the retained range and the digest of the stream's bytes.
+// describeHistory sets two kinds of headers on a HEAD response: the range that the stream retains, and the stream's
+// digest if it has one.
 func describeHistory(head http.Header, info *stream.Info) {
 	describeRetained(head, info)
 	if info.Digest != nil {

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// routes is a set of routes: the combinations of a method and a kind of resource.
+// routes is a bit set of routes. A route is an HTTP method together with a kind of URL, such as PUT of a stream. Each
+// route is one bit, so a single route has this type too.
 type routes uint32
 
 const (
@@ -41,8 +42,8 @@ const (
 	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
 )
 
-// resource lists the routes of one kind of URL, such as a stream or a bucket, with one field for each HTTP method. A
-// route identifies a combination of method and kind of URL. The field of an unsupported method is 0.
+// resource holds, for one kind of URL such as a stream or a bucket, the route of each HTTP method. The field of an
+// unsupported method is 0.
 type resource struct{ get, head, put, post, patch, delete routes }
 
 // routeOf returns the route of a request, or 0 if there is none.

@@ -19,9 +19,11 @@ const (
 	slotWait = 5 * time.Second
 )
 
-// slot counts one live read against the server's limit on live reads. When that limit is reached, the server may evict
-// (end) a read to make room for another client's read. The evicted read ends in the same way as one whose permission is
-// revoked, and its client reconnects at its last offset.
+// slot is one live read's share of the server's limit on live reads. (It is unrelated to the hash slots of stream
+// names.)
+//
+// At the limit, the server may evict (end) a read to make room for another client's read. The evicted read ends as if
+// its permission had been revoked, and its client reconnects at its last offset.
 type slot struct {
 	claim   fair.Claim
 	evicted atomic.Bool
@@ -31,9 +33,10 @@ type slot struct {
 	released bool
 }
 
-// newSlot returns a slot, which counts a live read against the given budget. The slot holds nothing of the budget until
-// slot.take is called. newSlot also ties the slot to the grant:
-//   - if the slot is evicted to make room for another read, grant.Watch reports that as a revoked permission;
+// newSlot returns a slot for a live read. The read does not count against the given budget until slot.take is called.
+//
+// newSlot also modifies the grant in two ways:
+//   - grant.Watch reports an eviction of the read as a revoked permission.
 //   - grant.End releases the slot.
 func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	s := new(slot)
@@ -55,9 +58,11 @@ func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	return s
 }
 
-// take counts the live read n times against the server's limit, and reports whether there was room. If there is none,
-// take evicts live reads of clients that use more of the limit than this read's client. It waits up to slotWait for
-// those reads to end.
+// take reserves n units of the server's limit, and reports whether it succeeded. A read of one stream needs one unit. A
+// request that follows many streams may need more.
+//
+// If too few units are free, take evicts live reads of clients that hold more units than this read's client. It waits
+// up to slotWait for those reads to end.
 func (s *slot) take(ctx context.Context, n int) bool {
 	if s.claim.TryGrow(int64(n)) {
 		return true
@@ -79,8 +84,9 @@ func (s *slot) Evict() bool {
 	return true
 }
 
-// revoke tells the live read to end, by calling the same callback as a revoked permission would. It returns true while
-// the read has not ended yet, so that the caller can try again.
+// revoke tells the live read to end, as if its permission had been revoked. It returns true if the read has not
+// released its slot yet. One call may not be enough, because the read may be blocked in a write or may not have
+// registered its callback yet.
 func (s *slot) revoke() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -232,9 +232,10 @@ func tokenQuery(r *http.Request) string {
 	return "token=" + url.QueryEscape(token)
 }
 
-// setLocation sets the Location header to the URL of a stream that the request has created. It includes the request's
-// access token only if the request used a signed URL. Other tokens are left out because application backends pass the
-// Location on to their users, who must not get the backend's own token.
+// setLocation sets the Location header to the URL of a stream that the request has created.
+//
+// If the request came through a signed URL, the Location gets that URL's token too. Any other access token is left out.
+// It may belong to an application backend, which passes the Location on to users who must not get the backend's token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url
 	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // not if it came in the header

@@ -106,9 +106,11 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 	return nil
 }
 
-// operations decodes a transaction's body into its appends. It reserves three times the body's size in memory for the
-// decoded form. A body of very many tiny operations would need far more, about thirty times its size. To prevent that,
-// decoding stops as soon as there are more than maxOperations.
+// operations decodes a transaction's body into its appends. For the decoded form, it reserves memory of three times the
+// body's size.
+//
+// Decoding stops as soon as the number of operations exceeds maxOperations. Otherwise a body with very many tiny
+// operations could take about thirty times its size, far more than was reserved.
 func (b *body) operations(ctx context.Context) (all []transactionAppend, err error) {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+3*size); err != nil {
@@ -136,8 +138,8 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 
 // expect reads the given JSON tokens from d, and fails on any other token. A nil token stands for the end of the input.
 //
-// Callers use it to parse a document of the form {"name": [...]}. They pass that name as list, which is used only in
-// the error message.
+// It is meant for documents with a single array, such as {"operations": [...]}. The parameter list is that array's key,
+// and is used only in the error message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()
@@ -172,8 +174,8 @@ type producer struct {
 	Seq   uint64 `json:"producer_seq"`
 }
 
-// command converts the operation into an append command that has no data yet. t is the target of the transaction's
-// request, which supplies the bucket and the affinity key of the stream's name.
+// command converts the operation into an append command that has no data yet. The operation has only the last segment
+// of the stream's name. The bucket and the affinity key come from t, the transaction's parsed URL.
 func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 	if strings.Contains(o.Stream, "/") {
 		return c, fmt.Errorf("%w: a slash in %.80q", stream.ErrName, o.Stream)

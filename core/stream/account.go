@@ -104,7 +104,8 @@ func (m *Machine) countWritten(s *state, n int) {
 	a.written += uint64(n)
 }
 
-// isVisible reports whether the stream is neither deleted nor recorded as expired. A pending fork counts as visible.
+// isVisible reports whether the stream is neither deleted nor recorded as expired. It is also true for a pending fork,
+// although clients cannot see that fork yet.
 func (s *state) isVisible() bool { return !s.deleted && s.expiredAt == 0 }
 
 // stored returns the number of bytes that the stream still stores. Bytes that a fork inherits from its source do not
@@ -124,9 +125,9 @@ func (m *Machine) closeAccount(bucket string) {
 	}
 }
 
-// hasTotals reports whether all replicas agree on a bucket's cumulative totals (appends, bytes written, byte-hours) at
-// the given feature version. They do, except for the built-in bucket below version 2. A replica may then run release
-// 0.2, which keeps only the current number of streams and bytes for that bucket.
+// hasTotals reports whether a bucket's cumulative totals (appends, bytes written, byte-hours) are valid at the given
+// feature version. They are, except for the built-in bucket below version 2. Below that version, some replicas may run
+// release 0.2, which does not keep these totals for that bucket. The replicas could therefore disagree on them.
 func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucket || level >= 2 }
 
 // startBuiltInTotals resets the totals of the built-in bucket when the group reaches feature version 2.
@@ -167,8 +168,8 @@ func (m *Machine) decodeAccount(d *Decoder) {
 // MaxAdded returns the most bytes that a client's command can add to its bucket.
 func (c *Command) MaxAdded() int64 { return int64(len(c.Data)+len(c.Attributes)) + c.copied() }
 
-// copied returns how many inherited bytes the fork that c creates must copy, because its source is in another bucket.
-// It returns 0 for any other command.
+// copied returns how many inherited bytes must be copied if c creates a fork of a stream in another bucket. It returns
+// 0 for any other command.
 func (c *Command) copied() int64 {
 	if c.Op != OpCreate || c.Fork == nil || !c.Fork.Foreign(c.Name) {
 		return 0
@@ -194,14 +195,14 @@ func (m *Machine) Added(c *Command) int64 {
 	return c.MaxAdded()
 }
 
-// addedBySnapshot returns how many bytes of the bucket's quota are needed to replace the stream's snapshot by next.
-// Normally that is the size of next minus the size of the current snapshot.
+// addedBySnapshot returns how many bytes of the bucket's quota are needed to replace the stream's snapshot by the new
+// snapshot, next. Normally that is the new size minus the current size.
 //
-// There is an exemption, so that a client whose bucket is full can still free space. To free space the client must
-// trim, and to trim it must first publish a snapshot. So next needs no quota in two cases, in both of which a trim
-// could free at least as much as next adds:
-//   - next is no larger than all stored bytes before its position.
-//   - next exceeds the current snapshot's size by no more than the stored bytes between the positions of the two.
+// A client whose bucket is full must still be able to free space. For that it must trim, and to trim it must first
+// publish a snapshot. So the new snapshot needs no quota if a trim could free at least as much as the snapshot adds.
+// That is so in two cases:
+//   - The new snapshot is no larger than all stored bytes before its position.
+//   - The snapshot grows by no more than the stored bytes between its old and its new position.
 //
 // Each stored byte exempts at most one byte of snapshot, so a client that never trims can at most double the stream's
 // size. A stream with forks gets no exemption, because trimming it frees nothing.

@@ -106,10 +106,12 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 	return Result{}, false
 }
 
-// duplicateResult returns the result for a duplicate append with sequence number seq.
-//   - Producer and Next describe the producer's latest accepted append. They match the original result, unless the
-//     producer has appended again since.
-//   - Records is the original range if the append is one of the producer's last maxRecordRanges appends.
+// duplicateResult returns the result for a duplicate append with sequence number seq. It can differ from the result of
+// the original append:
+//   - Result.Producer and Result.Next describe the producer's latest accepted append. That is the original one, unless
+//     the producer has appended again since.
+//   - Result.Records is the range of records that the original append wrote. The range is known only for the producer's
+//     last maxRecordRanges appends.
 func (s *state) duplicateResult(p *producer, seq uint64) Result {
 	return Result{
 		Duplicate: true,

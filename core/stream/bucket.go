@@ -33,9 +33,12 @@ const (
 	GateGone // the bucket is deleted: the group removes its fence, which then counts as closed
 )
 
-// Gates is the prefix of the metadata keys that store creation fences. A bucket's fence has the key Gates+bucket. The
-// key Gates alone stores the highest epoch of all removed fences. A bucket without a fence counts as closed at that
-// epoch, so a delayed command cannot reopen a deleted bucket.
+// Gates is the prefix of the metadata keys that store creation fences. The key of a bucket's fence is this prefix
+// followed by the bucket's name.
+//
+// The key without a name stores the highest epoch at which any fence was removed. A bucket without a fence is treated
+// as if its fence had been closed at that epoch. So a delayed command, which has an older epoch, cannot reopen a
+// deleted bucket.
 const Gates = "gate/"
 
 // BuiltInConfigured is the key of a metadata entry that acts as a flag: the built-in bucket may have settings. The
@@ -106,9 +109,11 @@ func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 	return found
 }
 
-// removeFence removes the creation fence of a deleted bucket. Epochs order the changes of a bucket: the argument epoch
-// is that of the fence's last change, and the argument deleted is that of the deletion. If the fence changed after the
-// deletion, it belongs to a newer bucket of the same name, and removeFence does nothing.
+// removeFence removes the creation fence of a deleted bucket. It compares two epochs:
+//   - epoch: when the fence last changed.
+//   - deleted: when the bucket was deleted.
+//
+// If the fence changed after the deletion, it belongs to a newer bucket of the same name, and removeFence does nothing.
 func (m *Machine) removeFence(bucket string, epoch, deleted uint64) {
 	if epoch > deleted {
 		return

@@ -9,7 +9,8 @@ import (
 // Command is one change to a group's state. Op determines which fields are used; the others are zero. The proposer sets
 // Now, because the state machine never reads a clock.
 //
-// Small fields are adjacent, which keeps the struct within the allocation size of 512 bytes.
+// Small fields are declared next to each other to avoid padding. That keeps the struct within the Go allocator's size
+// class of 512 bytes.
 type Command struct {
 	Op  Op
 	Now int64 // Unix milliseconds, stamped by the leader
@@ -48,7 +49,7 @@ type Command struct {
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
 
-	// Fields for stream snapshots and trimmed sources. A fork of a trimmed stream inherits that stream's snapshot.
+	// Fields for stream snapshots, and for forks of trimmed streams. Such a fork inherits its source's snapshot.
 	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
 	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
 	First    Mark       // OpCreate and OpRetain: the first inherited byte
@@ -136,7 +137,8 @@ func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
 // inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. They hold what a fork inherits
 // from a trimmed source: the source's stream snapshot, and its first untrimmed position. Only a command that creates a
-// fork may set them. Neither position may be after the one at which the fork diverges.
+// fork may set them. The positions must be in this order: First, the snapshot, the point at which the fork diverges.
+// They may be equal.
 func (c *Command) inheritsFit() bool {
 	if c.Fork == nil {
 		return c.Snapshot == nil && c.First == Mark{}
@@ -172,8 +174,8 @@ type Limits struct {
 // DefaultMaxProducers bounds the producers that a stream remembers.
 const DefaultMaxProducers = 10_000
 
-// Expiry is when a stream expires: never, after TTL of idleness, or at a
-// fixed time. At most one of the two is set.
+// Expiry says when a stream expires: never, after it has been unused for TTL seconds, or at the fixed time ExpiresAt.
+// At most one of the two fields is set.
 type Expiry struct {
 	TTL       int64 // seconds of idleness; -1 means none, 0 expires at once
 	ExpiresAt int64 // Unix milliseconds; 0 means none
@@ -185,9 +187,11 @@ const maxTTL = 1 << 40
 // idle returns the TTL in milliseconds.
 func (l Expiry) idle() int64 { return min(l.TTL, maxTTL) * 1000 }
 
-// Slack returns how many milliseconds a stream outlives its sliding TTL. To limit writes to the log, reads record a
-// renewal at most once in that period. So the latest read can be this much later than the recorded one. Without the
-// slack, the stream could expire too early.
+// Slack returns the number of milliseconds that are added to a sliding TTL before the stream expires.
+//
+// A read renews the TTL, but a renewal is a write to the log. To limit such writes, a read records a renewal only if
+// the last recorded use is at least Slack old. So the recorded time can be up to Slack behind the latest read. Without
+// the addition, the stream could expire too early.
 func (l Expiry) Slack() int64 { return l.idle() / slackShare }
 
 // Forever returns the expiry of a stream that never expires.
@@ -232,7 +236,8 @@ type MetadataBatch struct {
 	Sets   []MetadataSet
 }
 
-// MetadataCheck requires an entry to have a version. Version 0 means that the entry must not exist.
+// MetadataCheck requires that the entry with the given key has exactly the given version. Version 0 means that the
+// entry must not exist.
 type MetadataCheck struct {
 	Key     string
 	Version uint64

@@ -161,8 +161,8 @@ func (c *Command) atField() *uint64 {
 	return &c.Position
 }
 
-// allField returns the field that tagAll encodes, which depends on the operation. It returns nil for an operation that
-// ignores the tag.
+// allField returns the field of c that is encoded under tagAll. Three boolean fields share this tag, and c.Op decides
+// which one is meant. The result is nil for an operation that uses none of them.
 func (c *Command) allField() *bool {
 	switch c.Op {
 	case OpSplit:

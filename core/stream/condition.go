@@ -47,8 +47,7 @@ type Version struct {
 	Closed      bool
 }
 
-// Tag returns the version's entity tag (ETag). It equals the ETag of a response that has the whole stream at this
-// version.
+// Tag returns the version's entity tag (ETag). A read that returns the whole stream at this version has the same ETag.
 func (v Version) Tag() string {
 	tag := strconv.AppendUint(append(make([]byte, 0, 48), '"'), v.Incarnation, 10)
 	tag = strconv.AppendUint(append(tag, ":0:"...), v.Tail, 10)
@@ -61,18 +60,18 @@ func (v Version) Tag() string {
 // Version returns the stream's current version.
 func (i *Info) Version() Version { return Version{i.Present(), i.Tail, i.Closed} }
 
-// AttributesTag returns the entity tag of a stream's normalized attributes. The incarnation is the one that
-// Info.Present returns.
+// AttributesTag returns the entity tag of a stream's normalized attributes. Pass the stream's current incarnation, from
+// Info.Present.
 func AttributesTag(incarnation uint64, attributes string) string {
 	sum := sha256.Sum256([]byte(attributes))
 	return fmt.Sprintf(`"%d:a:%x"`, incarnation, sum[:16])
 }
 
-// Version returns the stream's Version right after the command, when the stream's tail was r.Next. r must be the result
-// of a create, an append, a change of attributes, or a command whose Condition failed.
+// Version returns the Version that the stream had right after the command that produced r. The command must be a
+// create, an append, a change of attributes, or one whose Condition failed. For these, r.Next is the stream's tail.
 //
-// A Version includes the stream's incarnation. ok is false if r lacks that incarnation, which happens only if a leader
-// of release 0.2 produced r.
+// ok is false if r lacks the stream's incarnation, which is part of a Version. That happens only if a leader of release
+// 0.2 produced r.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -81,13 +80,14 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned adds the stream's Info to the result of an append, if Result.Version will need it. Result.Version must know
-// the stream's current incarnation, and without an Info takes it from the offset r.Next. The Info is added in two
-// cases:
+// versioned adds the stream's Info to the result of an append, if that is needed to compute the stream's ETag. The ETag
+// includes the stream's current incarnation. Result.Version takes that from the Info, or from the offset r.Next if
+// there is no Info. The Info is added in two cases:
 //   - r.Next carries another incarnation than the current one. That happens for a stream migrated from release 0.1, and
 //     for a fork or a restored stream that has not grown yet.
-//   - The append added no bytes (grew is false). For such an append, a leader of release 0.2 sends no Info, and its
-//     r.Next may have the wrong incarnation. Always adding the Info lets the receiver tell the two results apart.
+//   - The append added no bytes (grew is false). The receiver of such a result trusts it only if it has an Info, and
+//     otherwise sends no ETag. The reason is that a leader of release 0.2 never adds the Info, even if r.Next has the
+//     wrong incarnation.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()

@@ -21,13 +21,16 @@ type Cut struct {
 	unflushed bool
 }
 
-// Base identifies the previous checkpoint, which an incremental cut extends. The zero value requests a full cut.
+// Base identifies the previous checkpoint, so that the next one can be limited to the streams that changed since. With
+// the zero Base, the next checkpoint includes all streams.
 type Base struct {
 	// Index is a log index. The checkpoint includes all changes up to this index.
 	Index uint64
-	// Committed is true if the group's state is known to have the same locations for stream bytes as this checkpoint.
-	// The two can differ for a while: a checkpoint writes unflushed bytes to cold objects, and only a later OpFlush
-	// records these locations in the state. For another leader's checkpoint, it is unknown whether that has happened.
+	// Committed is true if the group's state and this checkpoint are known to agree on where stream bytes are stored.
+	//
+	// They can disagree for a while. A checkpoint writes unflushed bytes to cold objects, and the state learns these
+	// locations only from a later OpFlush. If another leader wrote the checkpoint, it is unknown whether that OpFlush
+	// was committed.
 	//
 	// If Committed is false, the next checkpoint also includes the streams that were flushed after Index, because their
 	// locations may differ.
@@ -69,7 +72,7 @@ func (m *Machine) At(index uint64) {
 	}
 }
 
-// Changed is a stream that Cut.Each visits, to be written to a checkpoint.
+// Changed is one stream that must be written to a checkpoint. Cut.Each produces these values.
 type Changed struct {
 	Name Name
 	Gone bool // there is no stream of this name
@@ -84,8 +87,8 @@ type Extent struct {
 	Offset uint64 // of the first byte in the object
 }
 
-// Each calls visit in name order with the streams that the checkpoint must include, until visit returns false. An error
-// wraps ErrIndex, and means that some streams were skipped.
+// Each calls visit for each stream that the checkpoint must include, in name order, until visit returns false. If Each
+// returns an error, some streams were skipped. The error wraps ErrIndex.
 func (c *Cut) Each(visit func(Changed) bool) error {
 	t := c.snapshot.streams
 	if c.Full {
@@ -166,7 +169,7 @@ func (c *Cut) State() []byte {
 	})
 }
 
-// MetadataVersion changes with each change of the metadata entries.
+// MetadataVersion returns a number that changes whenever any metadata entry changes.
 func (c *Cut) MetadataVersion() uint64 { return c.snapshot.counters[3] }
 
 // Metadata returns all metadata entries, encoded like the items of a Raft snapshot.

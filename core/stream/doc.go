@@ -7,10 +7,10 @@
 // random values.
 //
 // Invariants:
-//   - a stream's bytes are [Base, Tail); a fork's earlier bytes belong to its
-//     source, which for a fork across buckets is a private copy;
-//   - flushed ranges are adjacent, in order, and end where the next flush
-//     begins; the ring holds everything from there to the tail;
+//   - a stream's own bytes are [Base, Tail); a fork reads the bytes before Base
+//     from its source, or from a private copy if the source is in another bucket;
+//   - a stream's flushed ranges are adjacent and in order; the next flush starts
+//     at the end of the last one, and the ring holds all bytes from there to the tail;
 //   - a byte below the tail never changes, and the tail never goes back;
 //   - data, producer state, Stream-Seq and closure of one append change in one
 //     Apply or not at all;

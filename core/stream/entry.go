@@ -45,7 +45,7 @@ func (e Entry) Objects() []uint64 {
 	return objects
 }
 
-// Retention is the reason why a state keeps bytes that clients can no longer read.
+// Retention is the reason why a group still stores bytes of a stream that clients can no longer read.
 type Retention int
 
 // The values of Retention.

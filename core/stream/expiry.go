@@ -29,7 +29,9 @@ func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	return Result{}, events
 }
 
-// recordExpiry updates s.expiredAt, which records whether the stream has expired. It returns the current version of s.
+// recordExpiry updates s.expiredAt, which records whether the stream has expired. Use the returned state in place of s,
+// because it may be a copy.
+//
 // Once the expiry is recorded, later commands treat the stream as expired even if their timestamps are slightly
 // earlier. Only a clock correction (see clockCorrection) undoes the expiry.
 func (m *Machine) recordExpiry(s *state, now int64, events []Event) (*state, []Event) {
@@ -90,8 +92,9 @@ func (s *state) nextCheck(now, maxGrace int64) int64 {
 	}
 }
 
-// incarnationGap is the number of incarnations per group that a restore skips. It must exceed the number of streams
-// that a group of the original cluster may have created after its last checkpoint.
+// incarnationGap is how many incarnations each group skips after a restore, so that it reuses none of the original
+// cluster's. It must exceed the number of streams that a group of that cluster may have created after its last
+// checkpoint.
 const incarnationGap = 1 << 28
 
 // IncarnationFloor returns the number above which a restored cluster allocates incarnations. highestUsed is the highest
@@ -110,8 +113,9 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 const AllOffsets = math.MaxUint64
 
 // Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream, and new bytes at the
-// same positions must not get the offsets of the lost ones. So all new streams, and the offsets of all bytes that are
-// appended from now on, get incarnations above floor. Offsets up to each stream's tail stay valid.
+// same positions must not get the offsets of the lost ones. An offset consists of a position and an incarnation. So
+// Renew gives each stream a new incarnation above floor, for the bytes that are appended from now on. Offsets up to
+// each stream's tail stay valid. Streams that are created later also get incarnations above floor.
 //
 // unsureFrom lists the streams whose last bytes the original cluster may never have committed. It maps each stream to
 // the position at which those bytes start. Those bytes get new offsets too, because clients of the original cluster may
@@ -132,10 +136,13 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	})
 }
 
-// deadlines is a min-heap of the times at which cached streams expire or reach the end of their grace period. A time in
-// the heap may be earlier than the stream's real deadline, because renewing a TTL does not update the heap. That is
-// harmless: Machine.Due checks the stream, and pushes it back. But a time must never be later than the real deadline. A
-// clock correction, for example, can break this rule; the renew method then rebuilds the heap.
+// deadlines is a min-heap of the times at which cached streams expire or reach the end of their grace period.
+//
+// A time in the heap may be earlier than the stream's real deadline, because renewing a TTL does not update the heap.
+// That is harmless: Machine.Due checks the stream, and inserts it again with the correct time.
+//
+// A time in the heap must never be later than the real deadline, or the stream would be handled too late. A clock
+// correction, for example, can cause such times. deadlines.renew then rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
 	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines

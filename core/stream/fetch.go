@@ -138,9 +138,9 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned records which key ranges of the index FetchDue has already searched for streams that need an OpExpire. The
-// streams that it found were loaded into the cache, where Machine.Due tracks their deadlines. So the next FetchDue can
-// skip these ranges. A spill may drop those streams from the cache again, and therefore resets this record.
+// scanned holds the key ranges of the index that FetchDue has already searched for streams that need an OpExpire. The
+// next FetchDue can skip these ranges: the streams in them are now cached, so Machine.Due tracks their deadlines. After
+// a spill the ranges must be searched again, because the spill may have dropped those streams from the cache.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan

@@ -17,8 +17,8 @@ import (
 // In two cases flush rejects all ranges, because the object may no longer exist:
 //   - The object's number is not above that of every earlier flush, as in a repeated command. The object may have
 //     become garbage and been deleted meanwhile.
-//   - The object got its number in an earlier Raft term than that of the command's log entry. The leader of a term in
-//     between may have considered the object abandoned.
+//   - The object got its number in an earlier Raft term than that of the command's log entry. A leader treats unknown
+//     objects of earlier terms as orphans, and so may have deleted this one.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -134,7 +134,8 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 // EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name order, until visit
 // returns false. It may visit other streams too. The argument of visit is valid only during that call.
 //
-// To save time, it skips the index tables that are older than all the objects, because these cannot refer to them.
+// To save time, it skips the index tables whose rows all predate the given objects. Such rows cannot refer to the
+// objects.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	since := s.clock
 	for id := range objects {
@@ -177,9 +178,9 @@ const (
 	ownerShift = 51      // bit position of the creator's group number; the term must fit below it, so a group splits only below term 2^19
 )
 
-// ObjectOwner returns the group that created a cold object, and the number that the object has in that group. After a
-// split, groups refer to the same object by different numbers. The argument object is the number by which the given
-// group refers to it.
+// ObjectOwner takes the number by which the given group refers to a cold object. It returns the group that created the
+// object, and the number that the creator uses for it. The two numbers differ if the group got the object through a
+// split.
 func ObjectOwner(group uint32, object uint64) (owner uint32, number uint64) {
 	if object&foreign == 0 {
 		return group, object

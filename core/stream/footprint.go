@@ -12,7 +12,8 @@ const (
 	// excessPerEntry and minExcess define ExcessLimit.
 	excessPerEntry = 128
 	minExcess      = 1 << 20
-	// refBytes estimates the memory of a fork's reference in its source, and slotBytes that of one item in a B-tree.
+	// refBytes estimates the memory that a source stream uses for the reference of one fork. slotBytes estimates the
+	// memory of one item in a B-tree; it is unrelated to a group's slots.
 	refBytes  = 64
 	slotBytes = 32
 )

@@ -8,8 +8,8 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// A fork and its source may be in different groups, so creating a fork takes three commands. The first goes to the
-// fork's group, and records everything that is needed to complete the others:
+// A fork and its source may be in different groups, so creating a fork takes three commands. The first one
+// records all the information that is needed to send the other two:
 //
 //	create   (fork's group)    pending, invisible
 //	retain   (source's group)  the source holds its bytes for the fork

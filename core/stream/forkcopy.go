@@ -7,7 +7,8 @@ import (
 
 // A fork must not keep a stream of another bucket alive. So from feature version 2, a fork whose source is in another
 // bucket gets a private copy of its inherited bytes. The copy is an internal stream in the fork's bucket and group,
-// with the same positions as the source. Readers treat it as a soft-deleted source. Two commands create it:
+// with the same positions as the source. Once the fork has switched to the copy, reads use the copy as they would use
+// a soft-deleted source. Two commands, OpCopy and OpDetach, do the work:
 //
 //	copy    appends a chunk of the source to the copy; repeated until the copy is complete
 //	detach  makes the copy the fork's source, releases the old one, and activates a pending fork
@@ -64,8 +65,9 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	return s, ok && s.fork != nil && s.fork.token() == ref
 }
 
-// inheritedStart returns where the inherited bytes that a fork still needs begin. A trim of the fork moves this point
-// forward. If the fork needs none of its inherited bytes any more, the result is the end of those bytes.
+// inheritedStart returns the start of the inherited bytes that the fork s still needs. Trimming the fork moves this
+// start forward. If the fork needs no inherited bytes any more, the result is the point at which it diverges from its
+// source.
 func (s *state) inheritedStart() Mark {
 	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start
@@ -152,12 +154,12 @@ func (m *Machine) adoptCopy(s, dst *state) {
 	m.trimCopy(s)
 }
 
-// adoptCopies switches forks over to their private copies of the inherited bytes. This concerns each fork that still
-// reads from a source in another bucket, although its copy is complete.
+// adoptCopies finds the forks that still read from a source in another bucket, although their private copy of the
+// inherited bytes is complete. It switches each of them over to its copy.
 //
-// Call it on a state that was rebuilt from checkpoints, because the original source may be missing there. The
-// checkpoint of the source's group may be from after the source was removed, while the checkpoint of the fork's group
-// is from before the switch.
+// Call it on a state that was rebuilt from checkpoints, where such a fork's source may be missing. Groups write their
+// checkpoints at different times. The fork's group may have written its checkpoint before the fork switched, and the
+// source's group after the source was removed.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
@@ -182,8 +184,9 @@ func (m *Machine) trimCopy(s *state) {
 	}
 }
 
-// leaveSource cleans up after a fork that is being removed. It removes the fork's private copy of the inherited bytes,
-// if any. If the fork still refers to its original source, it queues the release of that reference.
+// leaveSource frees the inherited bytes of a fork that is being removed. It removes the fork's private copy of those
+// bytes, if any. If the fork still refers to its original source, leaveSource puts that reference into the outbox, to
+// be released.
 func (m *Machine) leaveSource(s *state) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		m.pinCopy(s, dst)
@@ -210,8 +213,8 @@ type Chunk struct {
 // End returns the position after the bytes added so far.
 func (c *Chunk) End() uint64 { return c.From + uint64(len(c.data)) }
 
-// Add adds the next bytes of the source to the chunk. The ends argument lists the stream positions at which appends end
-// within these bytes. It is ignored for JSON, whose message boundaries are found in the bytes.
+// Add adds the next bytes of the source to the chunk. ends lists the record ends within these bytes, as stream
+// positions. For JSON, Add ignores ends, and finds the message boundaries in the bytes.
 func (c *Chunk) Add(parts [][]byte, ends []uint64) {
 	for _, part := range parts {
 		if c.JSON {

@@ -84,8 +84,8 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 // retireIdentity keeps the identity of the removed stream s from being reused. Most identities are derived from the
 // name and the creation time, so a later stream with the same name and creation time would get the same identity.
 //
-// To prevent that, m.removed tracks the latest creation time of all removed streams with a derived identity. If a new
-// stream's creation time is not after m.removed, assignIdentity gives that stream a different identity.
+// To prevent that, retireIdentity records a time in m.removed: the latest creation time of any removed stream with a
+// derived identity. If a new stream is created at or before that time, assignIdentity gives it a different identity.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

@@ -43,8 +43,8 @@ type Tables interface {
 	Open(id uint64, size int64) Table
 }
 
-// Table is an immutable sorted map. It exists until its last reference is released, or until it is garbage collected.
-// Its methods may be called concurrently.
+// Table is an immutable sorted map. It exists until its last reference is released, or until Go's garbage collector
+// frees the Table value. Its methods may be called concurrently.
 type Table interface {
 	// Retain adds a reference. The caller must already hold one.
 	Retain()
@@ -70,9 +70,10 @@ type Cursor interface {
 	Close() error
 }
 
-// Kinds of index keys, stored in a key's first byte. keyEntry is followed by the stream's name, and its value is the
-// stream entry. The other kinds are secondary keys, in which a time and the name follow. The value of a secondary key
-// is one byte, or empty for a tombstone.
+// Kinds of index keys. The kind is a key's first byte.
+//   - A key of kind keyEntry continues with the stream's name. Its value is the stream entry.
+//   - All other keys are secondary keys. They continue with a time, and then the name. Their value is one byte, or
+//     empty for a tombstone.
 const (
 	keyDeadline   = 'd' // by the time at which the stream expires, or its uncapped grace period ends
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
@@ -81,7 +82,8 @@ const (
 	keyRetained   = 'r' // streams that are forks, have forks, or are hidden from clients
 )
 
-// secondaryPrefix is the length of a secondary key before the name.
+// secondaryPrefix is the number of bytes that precede the name in a secondary key: one for the kind, and eight for the
+// time.
 const secondaryPrefix = 9
 
 func entryKey(name Name) []byte {
@@ -190,7 +192,7 @@ func (l *layers) all() []layer {
 	return l.stack
 }
 
-// err returns why a layer cannot be read, or nil.
+// err returns the error of the first layer that cannot be read, or nil if there is no such layer.
 func (l *layers) err() error {
 	for _, in := range l.all() {
 		if err := in.Err(); err != nil {
@@ -241,7 +243,7 @@ func (l *layers) get(name Name) (*state, error) {
 }
 
 // decode decodes a stream's state from the value of its index row. It leaves the state's copy-on-write generation at 0.
-// That value tells the machine that the state still equals its row in the index.
+// Generation 0 tells the machine that the state has not changed since it was read from the index.
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)

@@ -5,8 +5,8 @@ import "ursula/core/base/invariants"
 // In builds with the tag "invariants", Apply compares the machine before and after each command. The checks do not
 // allocate and never read the index, so they do not change what a test observes.
 
-// maxRecounted limits the cost of the checks. A machine's counters are recomputed after each command only if it has at
-// most this many cached streams, cold objects and buckets, each.
+// maxRecounted limits the cost of the checks. They recompute a machine's counters after each command only if the
+// machine is small: it may have at most this many cached streams, this many cold objects and this many buckets.
 const maxRecounted = 256
 
 // observation holds the values that checkCommand compares.
@@ -53,7 +53,8 @@ func (m *Machine) observe(c *Command) (o observation) {
 	return o
 }
 
-// add adds the remainder of m to r: it adds the machine's totals, and then subtracts each cached stream from them.
+// add adds to r the totals of the streams of m that are not cached. It adds the totals of all streams, and then
+// subtracts each cached stream.
 func (r *remainder) add(m *Machine) {
 	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
 	tree(&m.accounts).Scan(func(_ string, a *account) bool {
@@ -106,8 +107,8 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 	}
 }
 
-// checkNext compares the values of a stream before a command (p) with those of the stream of the same name after it
-// (next).
+// checkNext checks that a command has moved none of a stream's values backwards. p holds the values before the command,
+// and next those after it. next may describe a new stream of the same name.
 func (p progress) checkNext(next progress) {
 	if p.id != next.id {
 		invariants.Check(next.id > p.id, "a new stream has a greater incarnation than the one that it replaces")

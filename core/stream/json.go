@@ -19,8 +19,8 @@ var (
 // searching for a newline. The comma makes it cheap to turn a page of messages into a JSON array.
 const messageEnd = ",\n"
 
-// MaxJSONDepth is the maximum nesting of arrays and objects in a page of JSON messages, counting the page's own array.
-// The parsers of some clients accept no more.
+// MaxJSONDepth limits how deeply arrays and objects may nest, because the parsers of some clients reject deeper
+// nesting. A page of messages is sent as a JSON array, and that array counts as one level.
 const MaxJSONDepth = 512
 
 // FrameJSON appends the stored form of a JSON body to dst: each message followed by ",\n". A top-level array is
@@ -344,8 +344,7 @@ func MediaType(contentType string) string {
 // IsJSON reports whether streams of this content type hold JSON messages.
 func IsJSON(contentType string) bool { return MediaType(contentType) == "application/json" }
 
-// sameMedia compares content types by type and subtype: parameters such as a
-// charset do not make a different stream.
+// sameMedia reports whether two content types have the same type and subtype. It ignores parameters such as a charset.
 func sameMedia(a, b string) bool {
 	return a == b || MediaType(a) == MediaType(b)
 }

@@ -68,8 +68,8 @@ func (t *mediaTypes) of(contentType string) *media {
 	return kept
 }
 
-// grew updates the totals after dataBytes were appended to a stream, which allocated memoryBytes. It queues the stream
-// for a flush, unless it is queued already.
+// grew updates the totals after an append to s. dataBytes is the size of the data, and memoryBytes is the memory that
+// was newly allocated for it. grew also queues the stream for a flush, unless it is queued already.
 func (l *local) grew(s *state, dataBytes, memoryBytes int) {
 	l.memory += int64(memoryBytes)
 	l.unflushed += int64(dataBytes)
@@ -80,7 +80,7 @@ func (l *local) grew(s *state, dataBytes, memoryBytes int) {
 	}
 }
 
-// flushed accounts for n bytes of a stream that were written to a cold object.
+// flushed updates the totals and queues after n bytes of s were written to a cold object.
 func (l *local) flushed(m *Machine, s *state, n int64) {
 	l.unflushed -= n
 	if s.hot.Start() < s.flushed() {

@@ -93,8 +93,8 @@ func (m *Machine) SkipIncarnations(time int64) {
 	m.lastStream = max(m.lastStream, uint64(time/100)*MaxGroups+m.lastStream%MaxGroups)
 }
 
-// Apply applies one command. It returns the result, and the events slice extended by the changes that live readers must
-// see. Replicated state changes in no other way.
+// Apply applies one command, and returns its result. It also appends to events the changes that live readers must see,
+// and returns that slice. Apply is the only way to change the replicated state.
 //
 // If the result's error wraps ErrIndex, the command may be partly applied, and the machine must be replaced.
 func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
@@ -340,7 +340,7 @@ func (m *Machine) keepObject(id uint64, o object) {
 //
 //	0  the rules of the first builds
 //	1  the commands and rules of release 0.2
-//	2  those of release 0.3
+//	2  the commands and rules of release 0.3
 //	3  all commands and rules of this build
 const Level = 3
 

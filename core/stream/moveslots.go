@@ -140,8 +140,9 @@ func (p *slotMove) move(s *state) *state {
 // queued accounts for a cached stream that moves to the child group. It moves the stream's memory use and its count of
 // unflushed bytes from the parent's totals to the child's.
 //
-// It also counts the stream's valid entries in the flush, eviction and deadline queues. The queues hold obsolete
-// entries too, and slotMove.sweep later uses these counts to work out how many of those have moved.
+// It also counts the stream's valid entries in the flush, eviction and deadline queues. These queues hold obsolete
+// entries too, which move along with the valid ones. slotMove.sweep later subtracts the counts from the lengths of the
+// child's queues, to learn how many obsolete entries have moved.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -157,7 +158,7 @@ func (p *slotMove) queued(s *state) {
 	p.cached += s.cachedRanges()
 }
 
-// usage subtracts a stream and its bytes from the bucket's usage in the parent, and adds them to that in the child.
+// usage transfers a stream's part of its bucket's usage from the parent group's totals to the child group's.
 func (p *slotMove) usage(s *state) {
 	p.from.countStored(s, -s.stored())
 	p.to.countStored(s, s.stored())

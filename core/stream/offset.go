@@ -138,8 +138,9 @@ func (o Offset) secondHalf() uint64 {
 	return o.Incarnation&(1<<lastDigitShift-1)*10 + o.Incarnation>>lastDigitShift
 }
 
-// Migrated reports whether a parsed offset has the format of release 0.1. The answer is meaningful only in a cluster
-// that was migrated from that release.
+// Migrated reports whether a result of ParseOffset looks like a legacy offset, judging by the token alone (see
+// MigratedFloor). The answer is reliable only in a cluster that was migrated from release 0.1. In other clusters, a
+// current token for position 0 can look the same.
 func (o Offset) Migrated() bool {
 	legacy, ok := o.AsLegacy()
 	return ok && legacy.Position < 10*MigratedFloor
@@ -151,8 +152,9 @@ func (o Offset) Migrated() bool {
 // A token whose first half is zero is ambiguous. In the current format it means position 0. In the legacy format of
 // release 0.1, its second half is the position. Resolve chooses the legacy format in two cases:
 //   - This stream uses legacy offsets.
-//   - The token looks like a legacy offset of an earlier, migrated stream of the same name. Check then refuses the
-//     result. Otherwise the client would silently read this stream from position 0.
+//   - This stream uses the current format, but the token seems to come from an earlier, migrated stream of the same
+//     name. In the current format, the token would be accepted, and the client would silently read the wrong stream
+//     from position 0. In the legacy format, Check refuses it.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {

@@ -44,8 +44,8 @@ func (i *Info) Check(o Offset) error {
 // Resume returns the offset at which a client should continue reading, after Check has refused the client's offset o.
 // Check refuses o, for example, if a restore has lost bytes that the client had already read.
 //
-// The result is the last point up to which the bytes that the client has read are still this stream's bytes. If there
-// is no such point, or the point is in trimmed bytes, the result is the stream's first readable offset.
+// The result is the end of the common prefix of this stream and the bytes that the client has read. If they have no
+// common prefix, or if it ends in trimmed bytes, the result is the stream's first readable offset.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
 	for p := i.Past; p != nil; p = p.Before {

@@ -83,8 +83,8 @@ type properties struct {
 	valid       func(*Command) bool // checks the command's fields before it is applied; nil if any values are safe
 }
 
-// These are the types of the columns in the operations table. Their constants start at 1, so a zero value shows that an
-// operation has no row in the table.
+// Each of these types is a column of the operations table, and has its own constants below. The constants start at 1.
+// So zero is never a valid value, and occurs only for an operation that has no row in the table.
 type (
 	proposerRule    uint8
 	diskRule        uint8
@@ -133,8 +133,9 @@ const (
 	newIncarnation                 // may allocate an incarnation, for a stream or an internal stream
 )
 
-// properties returns the operation's row. An unknown operation, which can arrive from another node, gets the zero
-// value. For that value, the methods below give the more restrictive answer.
+// properties returns the operation's row of the operations table. Another node may send an operation that this build
+// does not know. The result is then the zero value, and the methods below answer cautiously: for example, FromClient is
+// false and HasQuota is true.
 func (op Op) properties() properties {
 	if int(op) >= len(operations) {
 		return properties{}

@@ -8,9 +8,9 @@ import (
 // pin keeps one incarnation of a stream readable for responses in progress. They can finish reading the stream's hot
 // bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
 //
-// If a split moves a pinned stream, the child group's machine starts with one pin on that stream. No response will
-// release that pin. So the code that runs the child's machine must list such pins with Machine.Pinned, and unpin them
-// later.
+// If a split moves a pinned stream, the stream gets one pin in the child group's machine too, so that the responses can
+// finish there. But they took their pins in the parent, and will not release this one. The code that runs the child's
+// machine must therefore find such pins with Machine.Pinned, and unpin them later.
 type pin struct {
 	readers int
 	removed *state      // the stream's last state; nil until it is removed
@@ -85,8 +85,8 @@ func (l *local) keep(s *state) {
 // keepUntrimmed saves the state that a pinned stream (see Pin) had before a trim, so that responses in progress can
 // still read the trimmed bytes.
 //
-// The trim has already counted the trimmed bytes as freed, by subtracting the amount in the argument "memory" from
-// l.memory. The saved state keeps those bytes allocated, so keepUntrimmed adds the amount back.
+// memory is the number of bytes that the trim has already subtracted from l.memory. The saved state keeps those bytes
+// allocated, so keepUntrimmed adds the number back.
 func (l *local) keepUntrimmed(before *state, memory int64) {
 	h := l.pins[before.id]
 	h.trimmed = append(h.trimmed, untrimmed{before, memory})

@@ -47,8 +47,8 @@ func (p *producer) accept(t Producer, next uint64, now int64, a *recordRanges) {
 	p.epoch, p.seq, p.next, p.used, p.ranges = t.Epoch, t.Seq, next, max(p.used, now), a
 }
 
-// maxRecordRanges is how many of its latest appends a producer remembers the record numbers of. If a client retries one
-// of these appends, the response repeats the record numbers that the append originally got.
+// maxRecordRanges is the number of recent appends per producer for which a stream remembers the record numbers. If a
+// client retries one of these appends, the response repeats the record numbers that the append originally got.
 const maxRecordRanges = 5
 
 // recordRanges holds the record ranges of a producer's latest appends, newest first. It is immutable.
@@ -95,9 +95,9 @@ func (p *producer) idleLonger(q *producer) bool {
 	return p.used < q.used || p.used == q.used && p.id < q.id
 }
 
-// checkAppend is like check, for an append that uses all sequence numbers from Producer.Seq-SeqSpan to Producer.Seq.
-// The range must be entirely new or entirely accepted. A partial overlap returns ErrSequenceGap with the number at
-// which the producer must continue.
+// checkAppend is like check, but also handles an append that uses several sequence numbers: c.Producer.Seq and the
+// c.SeqSpan numbers before it. Either all of them must be new, or all must have been accepted before. If only some are
+// new, the error wraps ErrSequenceGap and gives the number at which the producer must continue.
 func (p *producer) checkAppend(c *Command) (verdict, error) {
 	v, err := p.check(c.Producer)
 	if c.SeqSpan == 0 || v != fresh {
@@ -111,12 +111,12 @@ func (p *producer) checkAppend(c *Command) (verdict, error) {
 	return v, err
 }
 
-// rangesBefore returns the record ranges of earlier appends that the producer should still remember once the append c
-// is accepted. The ranges serve to answer retries of those appends.
+// rangesBefore returns the record ranges of the producer's earlier appends that must be kept when the append c is
+// accepted. They are needed to answer retries of those appends.
 //
-// If c uses several sequence numbers (SeqSpan > 0), the result is nil, and the earlier ranges are forgotten. They could
-// no longer be looked up: a retry that is n sequence numbers behind gets the range of n appends ago, which is right
-// only if each append used one number.
+// A retry finds its range by counting back from the latest sequence number, one range per number. That count would go
+// wrong across an append that uses several sequence numbers. So if c is such an append (SeqSpan > 0), rangesBefore
+// returns nil, and the earlier ranges are forgotten.
 func (p *producer) rangesBefore(c *Command) *recordRanges {
 	if c.SeqSpan > 0 {
 		return nil

@@ -23,8 +23,8 @@ const (
 	// maxTemporary caps the temporary producers of a stream, so that its entry always fits into one block of the index,
 	// which holds at most 64 MiB.
 	maxTemporary = 60_000
-	// maxExpired is the most expired temporary producers that one append removes one by one. It bounds the work of that
-	// append (see producers.expire).
+	// maxExpired bounds the cleanup work of an append: it removes at most this many expired temporary producers. The
+	// limit does not apply if all have expired, because their table is then dropped in one step.
 	maxExpired = 64
 )
 
@@ -41,8 +41,8 @@ func (l Limits) producers() int {
 func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix) }
 
 // producers holds the producers of a stream in two tables. A producer whose id starts with TemporaryPrefix is in the
-// temporary table, and any other is in the ordinary table. This split is made even below feature version
-// temporaryLevel, where the same rules apply to both kinds.
+// temporary table, and any other is in the ordinary table. The tables are separate at every feature version, although
+// temporary producers get their own rules only from version 3 (temporaryLevel).
 type producers struct {
 	ordinary  producerTable
 	temporary *producerTable // nil if there are none
@@ -139,8 +139,8 @@ func (t *producers) oldest() *producer {
 
 // evict removes the producer p if p has been idle for at least retention milliseconds, and reports whether it did.
 //
-// It also removes p if the time of p's last append is producerRetention or more in the future. That means that the
-// clock has been set back since, and p could otherwise stay for a very long time.
+// It also removes p if p's last append is dated far in the future: at least ten minutes (producerRetention) after now.
+// The clock must then have been set back, and p would otherwise stay until the clock has caught up.
 func (t *producers) evict(p *producer, retention, now int64) bool {
 	if idle := now - p.used; -producerRetention < idle && idle < retention {
 		return false
@@ -152,8 +152,8 @@ func (t *producers) evict(p *producer, retention, now int64) bool {
 	return true
 }
 
-// expire removes temporary producers that have been idle for producerRetention. If all of them have been idle that
-// long, it drops the whole table. Otherwise it removes at most maxExpired.
+// expire removes the temporary producers that have been idle for at least ten minutes (producerRetention). If that is
+// all of them, it drops the whole table. Otherwise one call removes at most maxExpired producers.
 func (t *producers) expire(now int64) {
 	if t.temporary == nil {
 		return

@@ -64,8 +64,8 @@ func (m *Machine) countObjects(size func(object uint64) int64) {
 	m.local.rebuild(m)
 }
 
-// EmptyGroup returns the state for restoring a group that has no checkpoint. parent is the group that it was split
-// from, or the group itself.
+// EmptyGroup returns an empty state, which a restore uses for a group that has no checkpoint. If the group is the child
+// of a split, parent is the number of its parent. Otherwise parent must equal group.
 func EmptyGroup(group, parent uint32) *Machine {
 	m := NewMachine(group)
 	m.parent = parent

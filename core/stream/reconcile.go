@@ -16,8 +16,10 @@ type Lost struct {
 // those of child groups to shared cold objects. The groups slice is indexed by group number, and groupOf returns the
 // group of a stream.
 //
-// Every sliding TTL restarts at the given time. Afterwards, call Renew and check Err on each group before it accepts
-// appends. While Reconcile runs, a group with an Index keeps only about Index.Batch stream entries in memory.
+// Reconcile also renews every sliding TTL, as if the stream had been used at time now. While it runs, a group with an
+// Index keeps only about Index.Batch stream entries in memory.
+//
+// Afterwards, call Renew and check Err on each group, before the group accepts appends.
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
 	r := &reconciliation{groups: groups, place: groupOf}
 	for _, m := range groups {
@@ -169,9 +171,9 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone soft-deletes a stream in a state that was rebuilt from a checkpoint, and reports whether it did. A restore
-// calls it to redo a deletion that happened after the checkpoint. Reconcile later removes the stream if no fork reads
-// it.
+// Tombstone repeats, during a restore, a deletion that happened after the checkpoint was written. It reports whether it
+// deleted the stream. Despite the name, it only soft-deletes the stream, because forks may still read it. Reconcile
+// later removes the stream if none does.
 //
 // incarnation is that of the deleted stream. If the existing stream has a higher incarnation, it was created after the
 // deletion, and Tombstone leaves it alone.

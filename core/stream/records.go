@@ -6,9 +6,11 @@ import (
 	"sort"
 )
 
-// A record is a message of a JSON stream. Records are numbered from 0 in stream order. The state stores the record
-// count only at a few positions (see Mark). To find a record between two such positions, a reader scans the bytes or
-// uses the cold object's index. Streams that were created at feature version 0, and their forks, do not count records.
+// Only JSON streams count their records, so in this file a record is always a JSON message. A JSON stream does not
+// count records if it was created at feature version 0, or is a fork of such a stream.
+//
+// Records are numbered from 0 in stream order. The state stores the record count only at a few positions (see Mark). To
+// find a record between two such positions, a reader scans the bytes or uses the cold object's index.
 
 // Records is the range [From, To) of record numbers.
 type Records struct {
@@ -201,8 +203,8 @@ func (s *state) seek(at Seek) (Found, error) {
 // mark returns the position and the record count at the end of the flushed range with index i.
 func (s *state) mark(i int) Mark { return Mark{s.cold[i].to, s.cold[i].records} }
 
-// ascends reports whether the stream's record counts are in non-decreasing order: first the given count, then the count
-// at the end of each flushed range, then the count at the tail.
+// ascends reports whether the stream's record counts never decrease from one flushed range to the next, and on to the
+// tail. The argument is the record count at the start of the first flushed range.
 func (s *state) ascends(count uint64) bool {
 	for _, r := range s.cold {
 		if r.records < count {

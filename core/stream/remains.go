@@ -52,8 +52,8 @@ func (g Gap) names() (after, before Name, ok bool) {
 	return after, before, true
 }
 
-// Fallback is a second source for a group's stream entries, such as its checkpoint or another replica, which results
-// from the same Raft log. It supplies the entries that a damaged index has lost.
+// Fallback supplies the stream entries that a damaged index has lost. It takes them from another copy of the group's
+// state, such as a checkpoint or another replica. That copy must have been built from the same Raft log.
 type Fallback struct {
 	// From and To say how recent the Fallback is. Its entries show the group's state at a single log index, which is
 	// only known to be between From and To, inclusive. Both fields are 0 if nothing is known about that log index, or
@@ -167,9 +167,9 @@ func (d *damagedIndex) mayLack(name Name) bool {
 	return true
 }
 
-// rebuild gives m a new index that has the readable rows of the damaged one. The newest entry of a stream may be lost.
-// For such a stream, rebuild looks for an entry in the Fallback f and in the older tables, and takes the newer of the
-// two. f may be nil.
+// rebuild gives m a new index with the readable rows of the damaged one. If a stream's newest entry may be lost, there
+// are two possible substitutes: its entry in an older table, and its entry in the Fallback f. rebuild takes the newer
+// of the two. f may be nil.
 func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	fresh := NewMachine(m.Group())
 	defer fresh.Release()

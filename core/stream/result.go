@@ -100,7 +100,7 @@ var (
 // text.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
-// errIncomplete refuses a malformed command. No proposer of this build creates one.
+// errIncomplete is the error for a malformed command. This build never proposes such a command.
 var errIncomplete = errors.New("command lacks what its operation is about")
 
 // Errors for a producer's epoch and sequence number (PROTOCOL.md 5.2.1).

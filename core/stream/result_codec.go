@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// resultVersion is the version of the encoding in which the leader returns a result to the node that forwarded the
-// command (docs/internals/formats/forward.md). The encoding is the version, flags, the error, the numbers, and the
-// optional fields.
+// resultVersion is the version of the encoding of a Result. The leader uses this encoding to answer a node that has
+// forwarded a command. The layout is described in docs/internals/formats/forward.md.
 const resultVersion = 3
 
 const (
@@ -86,7 +85,8 @@ func AppendResult(dst []byte, r *Result) []byte {
 	return dst
 }
 
-// appendMore encodes the second byte of flags, and the fields that it announces.
+// appendMore encodes the optional fields Parts and Records of a Result. They are preceded by a second byte of flags,
+// which says which of them are present.
 func appendMore(dst []byte, r *Result) []byte {
 	dst = append(dst, bit(r.Parts != nil, hasParts)|bit(r.Records.Counted, hasRecords))
 	if r.Parts != nil {

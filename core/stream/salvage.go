@@ -22,17 +22,17 @@ import (
 // incarnation. Salvage guesses that it did. A wrong guess can only make the counter too high. So a replayed stream
 // never gets a lower incarnation than it had, nor the incarnation of an earlier stream of the same name.
 //
-// Some commands in the log contain their stream's true incarnation. If that equals the incarnation that the replay gave
-// the stream, all guesses up to the creation of that stream were right. Streams whose incarnation is never confirmed in
-// this way get new offsets.
+// Later commands can confirm the guesses, because some commands contain the original incarnation of their stream. If
+// the replay gave the stream that same incarnation, all guesses up to the stream's creation were right. A stream that
+// was created after a guess gets new offsets if its incarnation is never confirmed.
 type Salvage struct {
 	m        *Machine
 	repaired []string      // files that were damaged without any loss
 	index    *damagedIndex // nil if no row is lost
 
-	// from and to say how recent the stream entries are that the Fallback supplied in place of lost ones. Those entries
-	// show the state at a single log index, somewhere in [from, to]. Both fields are 0 if the Fallback's entries may be
-	// older than the lost ones, or if there is no Fallback.
+	// from and to are log indexes. The stream entries that came from the Fallback show the state at one log index
+	// between the two. So they include the effect of all commands up to "from", and of none after "to". Both fields are
+	// 0 if there is no Fallback, or if its entries may be older than the lost ones.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
@@ -104,7 +104,8 @@ func (v *Salvage) clone(m *Machine) *Salvage {
 	return &c
 }
 
-// Apply is Machine.Apply for a command of the log.
+// Apply replays the next command of the log, in place of Machine.Apply. It may skip the command if the state of one of
+// the command's streams is unknown (see Salvage).
 func (v *Salvage) Apply(c *Command, events []Event) []Event {
 	m := v.m
 	if v.index == nil {
@@ -250,8 +251,8 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 // comes from the original log, so the incarnations in it are the true ones. If one equals the incarnation that the
 // replay gave the same stream, v.confirmed advances to it.
 //
-// If c is an OpFlush, confirm also deletes the ranges from c that must not be applied again. These belong to streams
-// whose entries were recovered from the Fallback, and already include this flush.
+// If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that came from the
+// Fallback may be recent enough to include this flush already. confirm removes the ranges of such streams from c.
 func (v *Salvage) confirm(c *Command) {
 	see := func(name Name, id uint64) {
 		if id != 0 && v.created[name] == id {
@@ -341,9 +342,9 @@ func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	}
 }
 
-// dropUnpaired removes incomplete stream snapshots. A snapshot has two parts, either of which may be lost: a
-// description in the stream's entry, and an internal stream with the content. It calls the given function for each
-// stream whose description it removes.
+// dropUnpaired removes incomplete stream snapshots. A snapshot has two parts: a description in the stream's entry, and
+// an internal stream with the content. If one part is lost, dropUnpaired removes the other. Whenever it removes a
+// description, it calls lost with the stream's name.
 func (m *Machine) dropUnpaired(lost func(Name)) {
 	m.update(func(s *state) bool {
 		if s.name.IsSnapshot() {

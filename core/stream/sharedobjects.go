@@ -17,8 +17,8 @@ type sharedObjects struct {
 	objects []uint64 // sorted
 }
 
-// shareObjects records that a child group references cold objects of this group. The map says, for each object, how
-// much of its live data moves to the child.
+// shareObjects records that the child group "to" references cold objects of this group. ranges has an element for each
+// such object. It says how much of the object's live data belongs to the streams that move to the child.
 func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
@@ -35,8 +35,9 @@ func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	m.shared = append(slices.Clip(m.shared), l)
 }
 
-// releaseShared applies OpReturn: a child releases shared objects. The command uses the child's object numbers. Objects that
-// were already released are ignored.
+// releaseShared applies OpReturn, by which a child group gives up its references to shared cold objects. It ignores
+// objects that were already released. Parent and child number the same object differently, and the command has the
+// child's numbers (see translate).
 func (m *Machine) releaseShared(c *Command) Result {
 	back := make([]uint64, len(c.Objects))
 	for i, id := range c.Objects {

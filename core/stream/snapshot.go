@@ -161,7 +161,7 @@ func (s *Snapshot) version() byte {
 	return undividedVersion
 }
 
-// writeCounters writes the counters, the slots and the accounts of the buckets.
+// writeCounters writes the group's counters, its slots, and the usage of each bucket (see account).
 func (s *Snapshot) writeCounters(e *itemWriter) {
 	counters := s.counters[:]
 	if s.level > 0 {

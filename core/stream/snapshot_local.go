@@ -56,8 +56,8 @@ type totals struct {
 // writeTotals writes the items that only a local Raft snapshot has: the list of index tables, and the totals over all
 // streams. (The reader of a portable snapshot recomputes the totals from the streams.)
 //
-// Call it after writing the bucket accounts and the cold objects. The reader stores some totals in those accounts and
-// objects, so it must have read them first.
+// Call it after writing the items for bucket usage and for cold objects. Some totals are per bucket or per object. The
+// reader stores them in the structures that those items create, so it needs those items first.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {

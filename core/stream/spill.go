@@ -31,8 +31,9 @@ type SpillOptions struct {
 	// Rewrite replaces all index tables, so that no data of removed streams and no outdated entries remain in the
 	// index.
 	Rewrite bool
-	// Room limits the disk space that the spill needs, in bytes. A spill merges its rows with the newest existing
-	// tables, and Room caps the total size of those tables. There is no cap if Room is 0 or Rewrite is set.
+	// Room limits the disk space that the spill needs. A spill writes a new table that merges its own rows with the
+	// newest existing tables. Room is the most bytes of existing tables that it may merge. There is no limit if Room is
+	// 0 or Rewrite is set.
 	Room int64
 }
 
@@ -61,18 +62,19 @@ func (m *Machine) Cached() (entries, pinned int) {
 	return entries, min(len(m.local.dirty.entries)-m.local.dirty.dead+tree(&m.pending).Len(), entries)
 }
 
-// HasTables reports whether some entries may be in the index only.
+// HasTables reports whether the machine has index tables. If it has none, all its stream entries are in memory.
 func (m *Machine) HasTables() bool { return m.streams.disk != nil }
 
-// EachTable visits the tables of the index, each with an estimate of the number of rows that belong to this group.
+// EachTable calls visit for each table of the index. rows estimates how many of the table's rows belong to this group.
+// After a split, a table can also hold rows of other groups.
 func (m *Machine) EachTable(visit func(t Table, rows int)) {
 	for _, in := range m.streams.disk.all() {
 		visit(in.Table, in.rows)
 	}
 }
 
-// BeginSpill begins to move all idle stream entries to the index. The machine must have an index. It takes constant
-// time.
+// BeginSpill prepares a Spill, which moves the entries of all idle streams to the index. BeginSpill itself takes
+// constant time. The machine must have an index.
 func (m *Machine) BeginSpill(o SpillOptions) *Spill {
 	m.generation++
 	return &Spill{SpillOptions: o, owner: m, from: m.streams.frozen(), group: m.Group()}
@@ -117,9 +119,11 @@ func (p *Spill) Write() error {
 	return nil
 }
 
-// mergeRatio decides which tables a spill merges: a table is merged with the newer ones unless it has more than
-// mergeRatio times their rows. Table sizes thus grow geometrically. So both the number of tables and the number of
-// times that an entry is rewritten are logarithmic in the number of streams.
+// mergeRatio decides which tables a spill merges into its new table. The spill goes through the tables from newest to
+// oldest. It stops at the first one that has more than mergeRatio times as many rows as it has collected so far.
+//
+// Table sizes thus grow geometrically. So the number of tables is logarithmic in the number of streams, and so is the
+// number of times that an entry is rewritten.
 const mergeRatio = 2
 
 // changes finds the cached entries of idle streams, and saves them in p.idle. It returns the rows that the spill must
@@ -256,9 +260,11 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	return p.written
 }
 
-// DropTombstones drops from the cache the tombstones of streams that were removed at or before log index published. It
-// does nothing if the machine has index tables, because a tombstone may then hide a row in a table. Use a Spill with
-// Rewrite in that case. Do not call it while a spill is in progress.
+// DropTombstones drops the cached tombstones that no checkpoint needs any more: those of streams that were removed at
+// or before the given log index (see SpillOptions.Published). Do not call it while a spill is in progress.
+//
+// It does nothing if the machine has index tables, because a tombstone may then be needed to hide a row in a table. Use
+// a Spill with Rewrite in that case.
 func (m *Machine) DropTombstones(published uint64) {
 	if t := &m.streams; t.disk == nil {
 		t.keepCached(func(s *state) bool {
@@ -273,7 +279,7 @@ func (m *Machine) DropTombstones(published uint64) {
 
 // spillBatch keeps the cache small during bulk work, such as reading a snapshot. It spills synchronously in two cases:
 //   - The cache has grown by more than Index.Batch entries since spillBatch last spilled.
-//   - The Excess memory of the idle entries is above ExcessLimit.
+//   - Unusually large entries of idle streams take more memory than ExcessLimit allows.
 //
 // The caller must have exclusive use of the machine. If the spill fails, Machine.Err returns the error from then on.
 func (m *Machine) spillBatch() error {

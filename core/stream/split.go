@@ -30,8 +30,8 @@ var (
 	ErrIndivisible = errors.New("group has too few slots to split, or the new group's number is taken")
 )
 
-// Child is the immutable initial state of a split's child group. Nothing releases a Child explicitly, so its index
-// tables stay on disk until it is garbage collected.
+// Child is the immutable initial state of a split's child group. It has no Release method. So its index tables stay on
+// disk until Go's garbage collector frees the Child.
 type Child struct {
 	Group  uint32   // the child's number
 	Index  uint64   // log index of the parent's OpSplit; the child's log continues from there
@@ -61,8 +61,8 @@ func (h *Child) Machine() (*Machine, error) {
 	return m, err
 }
 
-// WithoutState returns a copy with only the exported fields. Unlike h, it keeps no stream in memory and no table on
-// disk.
+// WithoutState returns a copy of h with only the exported fields. Keep the copy instead of h once the state is no
+// longer needed: a reference to h keeps the child's streams in memory, and its index tables on disk.
 func (h *Child) WithoutState() *Child {
 	return &Child{Group: h.Group, Index: h.Index, Term: h.Term, Voters: h.Voters}
 }
@@ -157,11 +157,11 @@ func (m *Machine) Own(share slot.Share) {
 // divided reports whether the group is the parent or the child of a split.
 func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSlots) > 0 }
 
-// Share returns the slots that the group owns. The group lists only streams in these slots.
+// Share returns the slots that the group owns. A listing of the group contains only streams in these slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
-// Claim returns the slots that the group owns after a split. It returns nil if the group was never the parent or the
-// child of a split, and so still has its initial slots.
+// Claim is like Share, but returns nil if the group still has its initial slots, because it was never the parent or the
+// child of a split. Roots and heartbeats record the result.
 func (m *Machine) Claim() *slot.Share {
 	if !m.divided() {
 		return nil

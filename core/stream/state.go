@@ -220,8 +220,9 @@ func (s *state) readExtra() extraFields {
 // refs returns the references that forks hold to this stream. The caller must not modify the result.
 func (s *state) refs() []string { return s.readExtra().refs }
 
-// Attributes are a small JSON object that applications store with a stream, such as a title. The machine does not parse
-// them. They are normalized, so that equal objects have equal bytes. The empty string means no attributes.
+// A stream's attributes are a small JSON object in which an application can store, for example, a title. The machine
+// does not parse the JSON. It receives it in a normalized form, in which equal objects have equal bytes. The empty
+// string means no attributes.
 
 // MaxAttributes bounds the bytes of a stream's attributes.
 const MaxAttributes = 16 << 10

@@ -122,8 +122,8 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 // hotItemBytes is about how many bytes of stream data one item of a Raft snapshot carries.
 const hotItemBytes = 1 << 20
 
-// eachHot divides the unflushed bytes into pieces of about hotItemBytes that end on append boundaries, and calls fn
-// with an encoder for each piece.
+// eachHot divides the stream's unflushed bytes into items for a Raft snapshot. Each item has about hotItemBytes bytes,
+// and ends where an append ended. For each item, eachHot calls fn with a function that encodes the item.
 func (s *state) eachHot(fn func(encode func([]byte) []byte) bool) {
 	ends := s.hot.Ends(nil, s.flushed(), s.tail)
 	for from := s.flushed(); len(ends) > 0; {

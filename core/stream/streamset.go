@@ -4,10 +4,11 @@ import (
 	"slices"
 )
 
-// streamSet holds the streams of a group: an in-memory cache on top of the index. The cache has
-//
-//   - the streams that changed since they were last spilled, and tombstones of those that were removed;
-//   - copies of entries in the index, and tombstones for names that it lacks. These have generation 0, and are immutable.
+// streamSet holds the streams of a group. It consists of the stream index on disk, and a cache in memory that takes
+// precedence over the index. The cache has two kinds of entries:
+//   - Changes that are not in the index yet: new or changed streams, and tombstones of removed streams.
+//   - Results of index lookups: a copy of the stream's entry, or a tombstone if the index has no such stream. These
+//     entries are immutable, and are recognised by state.generation being 0.
 //
 // Without an Index, the cache has all streams, and no entry has generation 0.
 //
@@ -204,8 +205,9 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	}
 }
 
-// eachKeyed calls visit with the streams that have a secondary key of the given kind, until visit returns false. It
-// first visits the cached streams for which hasKey returns true, and then the others from the index.
+// eachKeyed calls visit with the streams of one category, until visit returns false. The index lists such streams under
+// extra keys (see secondaryKeys), and kind is the first byte of those keys. Cached streams are visited first. The index
+// may be out of date for them, so hasKey must report whether a cached stream is in the category.
 func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*state) bool) {
 	more := true
 	tree(&t.cache).Scan(func(_ Name, s *state) bool {

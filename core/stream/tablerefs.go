@@ -1,7 +1,8 @@
 package stream
 
-// tableRefs holds the table references of one owner: a machine, a snapshot, a spill or a fetch. The release method
-// empties the list, so a second call does nothing, and cannot close a table that another owner still needs.
+// tableRefs holds one owner's counted references to index tables. The owner is a Machine, a Snapshot, a Spill or a
+// Fetch. The release method empties the list, so a second call does nothing, and cannot close a table that another
+// owner still needs.
 type tableRefs []Table
 
 // retain returns a new reference to each index table. The caller must already hold a reference to each.

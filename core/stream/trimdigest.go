@@ -27,8 +27,8 @@ func (d *Digest) clear(json bool) []byte {
 	return hashed
 }
 
-// clearFrom returns the stream position of the first byte in the partial block that the digest buffers in clear text.
-// It returns the tail if the digest buffers no bytes, or if the stream has no digest.
+// clearFrom returns the position from which the stream's last bytes are readable in its digest, because SHA-256 buffers
+// them in clear text. It returns the tail if the digest buffers no bytes, or if the stream has no digest.
 func (s *state) clearFrom() uint64 {
 	if s.digest == nil {
 		return s.tail
@@ -71,12 +71,12 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded reports whether the stream bytes inside a checkpoint's digest still exist in the state s. e is a
-// stream entry from the checkpoint. Its digest contains up to 63 of the stream's last bytes in clear text, because
-// SHA-256 buffers its last partial block.
+// DigestIsNeeded checks that e, a stream entry from a checkpoint, does not preserve bytes that should be erased. The
+// entry's digest contains up to 63 of the stream's last bytes in clear text, because SHA-256 buffers its last partial
+// block.
 //
-// A false result means that the checkpoint holds bytes that have since been trimmed or deleted. A damaged index can
-// also cause a false result, so check Err after one.
+// The result is true if the digest has no such bytes, or if the stream in s still stores them. It is false if they have
+// since been trimmed or deleted. A damaged index can also cause a false result, so check Err after one.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.clearFrom()
 	return from == e.state.tail || s.Needs(e.state.name, e.state.id, from)

@@ -36,19 +36,19 @@ func (m *Machine) Touched(name Name) int64 {
 // Newest returns the highest incarnation that the group has allocated.
 func (m *Machine) Newest() uint64 { return m.lastStream }
 
-// NeedsExpire reports whether the stream's recorded expiry (state.expiredAt) is out of date at time now, so that an
-// OpExpire would change it.
+// NeedsExpire reports whether an OpExpire at time now would change the stream's recorded expiry. Usually this means
+// that the stream has expired, but no command has recorded that yet (see state.expiryOutdated).
 //
 // If it returns true, propose OpExpire before telling a client that the stream is gone. Until the expiry is recorded,
-// each command judges it by its own timestamp. A command with a slightly earlier timestamp could then still use the
-// stream, after the client was told that it is gone.
+// each command uses its own timestamp to decide whether the stream has expired. A command with a slightly earlier
+// timestamp could then still use the stream, after the client was told that it is gone.
 func (m *Machine) NeedsExpire(name Name, now int64) bool {
 	s, ok := m.streams.Get(name)
 	return ok && s.expiryOutdated(now)
 }
 
-// NeedsTouch reports whether a read at now should renew the stream's sliding TTL.
-// It is true at most slackShare times per TTL.
+// NeedsTouch reports whether a read at time now should propose an OpTouch to renew the stream's sliding TTL. To limit
+// writes to the log, that is so only if the last renewal is at least an eighth of the TTL old (see slackShare).
 func (m *Machine) NeedsTouch(name Name, now int64) bool {
 	s, ok := m.streams.Get(name)
 	if !ok || s.expiry.TTL < 0 || s.expiry.ExpiresAt != 0 {
@@ -83,8 +83,8 @@ func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	return s.plan(from, min(to, s.tail), int(to-from))
 }
 
-// ColdPlan is like InheritedPlan, but uses cold objects even for bytes that are still in memory. The plan ends at the
-// first unflushed byte.
+// ColdPlan is like InheritedPlan, but never reads from memory. For flushed bytes, the plan points to their cold object,
+// even if they are also still in memory. The plan stops before the first unflushed byte.
 func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
@@ -141,8 +141,8 @@ func (s *state) planCold(p *Plan, end uint64) {
 	}
 }
 
-// coldFrom returns the index of the flushed range that has the byte at an offset, and where the
-// range begins. The index is len(s.cold) if the byte is not flushed.
+// coldFrom finds the flushed range that contains the byte at the given stream position. It returns the range's index in
+// s.cold, and the position at which the range begins. The index is len(s.cold) if the byte is not flushed.
 func (s *state) coldFrom(offset uint64) (index int, start uint64) {
 	index = sort.Search(len(s.cold), func(i int) bool { return s.cold[i].to > offset })
 	if index == 0 {

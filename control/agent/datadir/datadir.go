@@ -29,9 +29,10 @@ const (
 
 const maxJournal = 64 << 10
 
-// reserved reports whether an entry of the data directory must stay in place when the contents are replaced. These
-// entries hold no state of the node: they are the lock file, the files of this package, and the file system's
-// lost+found. The cache directory stays too. Its old contents are harmless, because a node empties it at every start.
+// reserved reports whether a file or subdirectory must stay in place when the data directory's contents are replaced.
+//
+// The lock file, the files of this package and lost+found stay because they hold no state of the node. The cache
+// directory can stay because a node empties it at every start.
 func reserved(name string) bool {
 	return slices.Contains([]string{previousDir, scratchDir, journalFile, journalFile + ".tmp", lockFile, "cache", "lost+found"}, name)
 }

@@ -30,13 +30,14 @@ func (k *Reconciler) features() placement.Features {
 //     on, that member cannot be rolled back to a release without that version.
 //  2. Once all members have recorded the version, the leader of group 0 raises the cluster's version.
 //
-// The decides argument is true on that leader. A member without a report counts as supporting version 0.
+// The last argument (decides) is true if this node leads group 0. A member without a report counts as supporting only
+// version 0.
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
 	// Record the higher of two versions: the one that all members support, and the one that the cluster has already
-	// decided on (l.Decided). The second matters after a disk rollback, which can leave this directory behind the
-	// cluster.
+	// switched to (l.Decided). The second matters after a disk rollback, when this directory may record an older
+	// version than the cluster uses.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

@@ -24,8 +24,8 @@ func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (pr
 	})
 }
 
-// bootstrapPlacement stores the cluster's initial placement, and reports whether it is stored or none is needed. Every
-// initial member has computed that placement locally.
+// bootstrapPlacement stores the cluster's initial placement, which until now each initial member has only computed for
+// itself. It returns true if the placement is stored now, or if the cluster needs none.
 //
 // Call it before writing the first member list. Once that list exists, the bootstrap counts as complete and is not run
 // again, so the placement would never be stored.

@@ -56,8 +56,8 @@ func (k *Reconciler) voting(own []placement.Replica) []placement.Replica {
 // worse reports whether this node is worse off than the other members. That is the case if another member can serve
 // more groups, or if this node can serve none.
 //
-// A node that cannot serve some group fails its readiness check only if worse is true. Otherwise one group that has
-// lost its majority would make all members unready, because none of them can serve that group.
+// A node that cannot serve some group fails its readiness check only if it is worse off. Without this condition, a
+// single group that lost its majority would make all members unready, because none of them could serve that group.
 func (k *Reconciler) worse(v placement.View, reports map[string]placement.Report) bool {
 	unserved := len(k.outage.since)
 	for id, r := range reports {
@@ -95,7 +95,8 @@ func (k *Reconciler) unserved() string {
 		len(k.outage.since), len(k.status.Groups), group, lasted.Round(time.Second))
 }
 
-// UnservedGroups counts the groups whose leader this node could not reach in the last round, however briefly.
+// UnservedGroups counts the groups whose leader this node could not reach in the last round. Unlike Unserved, it does
+// not wait until an outage has lasted for some time.
 func (k *Reconciler) UnservedGroups() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -117,8 +117,8 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 // assigned returns a function that reports whether the member should have a replica of a group. The answer comes from
 // the placement's replica sets. Without replica sets, a member normally has every group.
 //
-// The exception is a cluster that should have replica sets but has not stored them yet. The function then returns false
-// for every group, so that a joining member waits for the placement instead of opening all groups.
+// The exception is a cluster that should have replica sets but has not stored them yet. There the member is assigned no
+// group, so that a joining member waits for the placement instead of opening a replica of every group.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }

@@ -12,8 +12,9 @@ import (
 // it calls step with a description of what is still missing. The reconciler must be running.
 func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(string)) error {
 	startup := placement.Startup{Member: k.Self, NewDisk: newDisk}
-	// At first, trigger extra rounds, so that a node that catches up quickly need not wait for the next regular round.
-	// Once the pause has grown to the interval, the regular rounds suffice.
+	// Trigger extra rounds at first, so that a node that catches up quickly need not wait for the next regular round.
+	// The pause between extra rounds doubles each time. They stop once it reaches k.Interval, the time between regular
+	// rounds.
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, k.Interval) {
 		finished := k.nextRound()
 		why := startup.Pending(k.lastView(), k.Members.List().Replicas(), k.Limits)

@@ -70,12 +70,14 @@ type Options struct {
 	// Directory is this node's data directory, in which the reconciler records feature versions. If it is nil, the
 	// cluster's feature version is never raised.
 	Directory Directory
-	// Unfit returns why this node must not lead, such as a full disk, or "" if it may. It must not block. If nil, the
-	// node may always lead.
+	// Unfit returns the reason why this node must not lead, such as a full disk, or "" if it may lead. It must not
+	// block. If the function is nil, the node may always lead.
 	Unfit func() string
-	// Cold reports whether this node has its copies of all cold objects. The result must be up to date with
-	// Groups.View: if View has reported a log entry as applied, Cold must account for the objects that the entry refers
-	// to. Cold must not block. If it is nil, the copies count as complete.
+	// Cold reports whether this node has its copies of all cold objects. It must not block. If the function is nil, the
+	// copies count as complete.
+	//
+	// Cold must not lag behind Groups.View. Once View has reported a log entry as applied, Cold may report the copies
+	// as complete only if that also holds for the objects that the entry refers to.
 	Cold func() placement.Cold
 	// Health returns the state of this node's object store and certificates. It must not block. If nil, none is
 	// reported.
@@ -219,8 +221,8 @@ func (r records) upToDate(reports map[string]placement.Report) bool {
 //   - no member knows a newer member list or placement;
 //   - every group leader uses exactly the versions in r.
 //
-// Until then, no decision may rely on the Raft configurations that the leaders report. For example, a leader with an
-// older member list could still add a removed member back to its group.
+// While the result is false, the Raft configurations that the leaders report may still change, so no decision may rely
+// on them. For example, a leader with an older member list could add a removed member back to its group.
 func (r records) agreed(reports map[string]placement.Report) bool {
 	for _, report := range reports {
 		if len(report.Led) > 0 && (report.MemberList != r.list.Version || report.Placement != r.placement.Version) {

@@ -14,9 +14,11 @@ import (
 // ErrNoCandidate is returned by StepDown if the member list has no other active member.
 var ErrNoCandidate = errors.New("no other member may lead")
 
-// StepDown transfers all of this node's leaderships away, and makes the node refuse new ones until the process
-// exits. It returns nil once the node leads no group, ErrNoCandidate immediately if no other member could lead, or
-// the cause of ctx if that is canceled first. The reconciler must be running.
+// StepDown transfers all of this node's leaderships away, and makes the node refuse new ones until the process exits.
+// The reconciler must be running.
+//
+// It returns nil once the node leads no group. If no other member could lead, it returns ErrNoCandidate immediately. If
+// ctx is canceled first, it returns context.Cause(ctx).
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
 	// The loop below wakes the reconciler again and again. Without a pause, it would use a whole CPU core while no

@@ -186,8 +186,9 @@ func (c *checker) checkSuspects(ctx context.Context) {
 // recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
 // needed.
 //
-// Checking an object that streams still reference costs requests to the store, so recheckObjects limits those checks.
-// Once it has found as many objects still lost as the constant batch allows, it skips the other referenced objects.
+// Checking an object that streams still reference costs requests to the store. To limit that cost, recheckObjects
+// counts the objects that it finds still lost. Once the count reaches the batch size, it checks only objects that no
+// stream references.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -318,7 +319,8 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 	return root, nil
 }
 
-// readRoot is like manifest.ReadRoot, but reports all undecodable content as damage, including an unknown version.
+// readRoot is like manifest.ReadRoot, but returns manifest.ErrDamaged for every root that it can fetch but not decode.
+// That includes a root in an unknown format version.
 func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	store := &answering{Conditional: c.Options.Roots}
 	root, err := manifest.ReadRoot(ctx, store, group)
@@ -328,7 +330,8 @@ func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, e
 	return root, err
 }
 
-// answering wraps a store and records whether the last Read succeeded, to tell decoding errors from store errors.
+// answering wraps a store and records whether the last Read succeeded. If it did, readRoot knows that an error came
+// from decoding the root, and not from the store.
 type answering struct {
 	objstore.Conditional
 	answered bool

@@ -171,10 +171,11 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
-// Keeps reports whether the given backup exists in a group and is not being deleted. The read is linearizable.
+// Keeps reports whether a group has a note for the given backup, and that note is not marked as Gone. The read is
+// linearizable.
 //
-// Use it to tell whether a backup part that was found in a store is still wanted. A group commits a backup's note
-// before it writes its part, so a part without a note belongs to a deleted backup.
+// Use it to decide whether a backup part that was found in an object store is still needed. A group commits the note
+// before it writes its part. So if a part has no note, its backup has been deleted.
 func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
 	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err

@@ -193,8 +193,7 @@ func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	}
 }
 
-// markEvery is the approximate number of bytes between two points in a range's encoded record ends at which decoding
-// can start (see endMark).
+// markEvery is the approximate distance between two endMarks, in bytes of the encoded list of record ends.
 const markEvery = 4 << 10
 
 // markMemory is the size of an endMark in memory, in bytes.
@@ -208,9 +207,9 @@ type endMark struct {
 	at  int    // byte offset in the encoded record ends
 }
 
-// markEnds returns the points at which a reader can start to decode a range's record ends, about one per markEvery
-// bytes of table. The table argument holds the encoded record ends, and must be valid. The range starts at the stream
-// position from. If table has at most markEvery bytes, the result is empty.
+// markEnds returns the endMarks for a range that starts at the stream position from. The table argument is the range's
+// encoded list of record ends, and must be valid. The marks are about markEvery bytes apart in that list, so a list of
+// at most that size gets none.
 func markEnds(from uint64, table []byte) (marks []endMark) {
 	for at, next := 0, markEvery; next < len(table); {
 		delta, n := binary.Uvarint(table[at:])

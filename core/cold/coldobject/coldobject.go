@@ -1,5 +1,5 @@
-// Package coldobject is the format of a cold object: ranges of many streams of one
-// group, packed one after the other, with an index at the end.
+// Package coldobject implements the file format of cold objects. An object holds ranges of many streams of one group,
+// one after the other, and ends with an index.
 //
 // The bytes of all ranges form one logical sequence, divided into blocks of BlockSize. Each block has a small header
 // with a version and a checksum, so a ranged read can be verified without the index. In version 2, a block's position
@@ -10,8 +10,8 @@
 // Invariants: an object never changes once it is written; every checksum covers the object's ID, so bytes of another
 // object fail verification; a read returns verified bytes or a *CorruptionError.
 //
-// The package does not know object stores, only how to read at an offset. It does not
-// know what records mean, who refers to an object, or when one is made.
+// The package does not depend on an object store: it reads through the Source interface. It does not interpret records,
+// track references to objects, or decide when an object is written.
 package coldobject
 
 import (
@@ -60,7 +60,8 @@ func Of(group uint32, object uint64) ID {
 	return ID{Group: owner, Object: number}
 }
 
-// In returns the number by which the given group's state refers to the object. It is the inverse of Of.
+// In returns the number that stands for this object in the given group's state. If the object belongs to another group,
+// that number also encodes the owning group. In is the inverse of Of.
 func (id ID) In(group uint32) uint64 { return stream.ObjectIn(group, id.Group, id.Object) }
 
 const suffix = ".cold"

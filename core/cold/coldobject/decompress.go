@@ -13,7 +13,8 @@ type decoder struct {
 	block []byte // the last decompressed block
 }
 
-// decodeSlack is spare capacity after the output, which lets zstd copy whole words.
+// decodeSlack is the number of spare bytes at the end of an output buffer. They let zstd copy whole machine words, even
+// if the last word reaches beyond the end of the output.
 const decodeSlack = 32
 
 func newDecoder() *decoder {

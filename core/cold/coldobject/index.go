@@ -13,7 +13,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Entry describes one range of an object.
+// Entry is an element of an object's index. It says where the object stores the bytes [From, To) of one stream.
 type Entry struct {
 	Name   stream.Name
 	ID     uint64 // incarnation of the stream
@@ -25,8 +25,8 @@ type Entry struct {
 	marks []endMark // positions at which decoding of the record ends can resume
 }
 
-// Index is the decoded index of an object. It is immutable and may be used concurrently. The record ends stay encoded
-// until they are asked for, so that an index takes little more memory than its encoded form.
+// Index is the decoded index of an object. It is immutable and may be used concurrently. Each entry's list of record
+// ends is decoded only on demand, so an Index takes little more memory than its encoded form.
 type Index struct {
 	entries []Entry // sorted by Entry.compare; they do not overlap
 	memory  int
@@ -43,9 +43,11 @@ func (x *Index) Entries() []Entry { return x.entries }
 // Memory is about how many bytes of memory the index holds.
 func (x *Index) Memory() int { return x.memory }
 
-// Find returns the entry for the named stream's range that contains the given offset. That offset is a position in the
-// object's uncompressed payload, as in a read plan. The name and the offset suffice to identify the range. Find takes
-// no incarnation, because the stream's current incarnation number can differ from the one in the object.
+// Find returns the entry of the named stream that contains the given offset. As in a read plan, the offset counts bytes
+// of the object's uncompressed payload, not of the stream.
+//
+// The name and the offset suffice to identify the entry. Find does not compare incarnations, because a restore can
+// change a stream's incarnation after the object was written.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {
@@ -59,8 +61,8 @@ func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// After returns a copy of the entry without the bytes before the given stream offset. The result shares no memory with
-// the index.
+// After returns a copy of the entry that omits the bytes before the given stream position. The result shares no memory
+// with the index.
 func (e Entry) After(from uint64) Entry {
 	e.Name, e.ends = stream.Name(strings.Clone(string(e.Name))), bytes.Clone(e.ends)
 	if from > e.From {

@@ -18,7 +18,7 @@ const (
 )
 
 // layout holds the positions of an object's blocks. It is immutable. The zero value describes an uncompressed (version
-// 2) object, whose block positions are computed.
+// 2) object. There, a block's position follows from its number, because all blocks but the last have the same size.
 type layout struct {
 	data   uint64   // total uncompressed payload, in bytes
 	starts []uint32 // position of each block, then the end of the last

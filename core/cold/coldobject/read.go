@@ -14,14 +14,14 @@ import (
 // Source is an object that can be read at an offset. ReadAt fills dst or returns an error. Only an unwrapped io.EOF
 // means the end of the object; an error that wraps io.EOF is a broken connection.
 //
-// A Source may also implement the Copy interface.
+// A Source that reads through a cache should also implement Copy, so that a read can recover from damage in the cache.
 type Source interface {
 	ReadAt(ctx context.Context, dst []byte, offset int64) (int, error)
 }
 
-// Copy is a Source that reads from a copy of the stored object, such as a cache. The copy may be damaged while the
-// stored object is intact. So a read that finds damage calls Forget, which drops the copy and reports whether there may
-// have been one. If Forget returns true, the read is retried once.
+// Copy is a Source that may read from a copy of the stored object, for example in a cache. That copy can be damaged
+// while the stored object is intact. So a read that finds damage calls Forget, which drops any copy. Forget returns
+// true if the damaged bytes may have come from a copy, and the read is then retried once.
 type Copy interface {
 	Source
 	Forget() bool
@@ -116,9 +116,9 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// If the block table seems damaged, read the object as an uncompressed one, which has no block table. The
-		// object may really be uncompressed: damage to its first block's header can make that block look like a block
-		// table. Its other blocks are still readable then.
+		// If the block table fails to decode, l is zero, and the object is read as an uncompressed one. That can
+		// succeed: an uncompressed object has no block table, but damage to its first header can make it appear to have
+		// one. Its other blocks are still readable.
 		l, tableErr = decodeLayout(q.head, q.id)
 	}
 	if l.compressed() {
@@ -167,9 +167,9 @@ type request struct {
 // readHead reads the beginning of the object into q.head. The caller needs those bytes to learn the positions of the
 // object's blocks.
 //
-// If the requested range begins in the first block, readHead tries to save a request by reading the range too. It reads
-// as many bytes as the range would need in an uncompressed object. That is nearly always enough for a compressed object
-// as well.
+// If the requested range begins in the first block, readHead tries to fetch the range with the same request. It does
+// not know the range's stored size yet, so it reads as many bytes as an uncompressed object would need. That is nearly
+// always enough for a compressed object as well.
 func (q *request) readHead(ctx context.Context) error {
 	size := int64(HeadSize)
 	if q.offset < BlockSize {

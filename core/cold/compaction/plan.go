@@ -1,9 +1,9 @@
 // Package compaction decides which flushed ranges of a group's streams are copied into a new cold object.
 //
 // It merges small objects, and joins adjacent ranges of a stream. To avoid copying the same bytes often, it waits until
-// the new object or range would be much larger than the old ones, or would reach the target size. The number of times
-// that a byte is copied therefore grows only logarithmically. For example, data that was written in a hundred flushes
-// is uploaded at most three times.
+// the new object or range would be much larger than the old ones, or would reach the target size. Each copy thus
+// multiplies the size, so a byte is copied only a logarithmic number of times. For example, if a hundred flushes have
+// written a stream, each byte is uploaded at most three times.
 //
 // The package does not access the object store and keeps no state between plans, so any leader can continue where the
 // previous one stopped.
@@ -27,9 +27,8 @@ const (
 type View interface {
 	// EachObject visits the objects in which streams have ranges.
 	EachObject(visit func(object uint64, live stream.Live))
-	// EachFlushedTo calls the visit function, in name order, for every stream with ranges in the given objects, and
-	// possibly for other streams too. It stops when the function returns false. The stream is valid only during the
-	// call.
+	// EachFlushedTo calls visit, in name order, for every stream with ranges in the given objects. It may visit other
+	// streams too. It stops when visit returns false. The callback must not keep its argument after it returns.
 	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
 	// EachFragmented is like EachFlushedTo, but visits the streams that have more than stream.FewRanges ranges. The
 	// order of the streams is unspecified.
@@ -80,16 +79,18 @@ func Plan(v View, now int64, marks Marks) []Copy {
 	return planJoins(v, now, marks.Unreadable)
 }
 
-// plan collects the copies for one new object, until maxBytes or maxPlaces is reached. The bytes field counts their
-// stream bytes. The places field estimates the size of the flush command that lists them.
+// plan collects the copies for one new object. Two sizes limit it:
+//   - The bytes field counts the stream bytes to copy. Its limit is maxBytes.
+//   - The places field estimates the size of the flush command that lists the copies. Its limit is maxPlaces.
 type plan struct {
 	copies        []Copy
 	bytes, places int
 }
 
-// add adds one Copy to the plan. That Copy joins the stream's ranges s.Places[first:last] into one range. If the Copy
-// would take the plan beyond maxBytes, add skips it, unless the plan is still empty. The result is false if the plan is
-// full, so that the caller must stop adding.
+// add adds a Copy that joins the ranges s.Places[first:last] into one. It returns false if the caller must stop adding,
+// which happens in two cases:
+//   - The Copy was added, and the plan is now full.
+//   - The Copy was not added, because the plan would exceed maxBytes. An empty plan accepts a Copy of any size.
 func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	from := start(s, first)
 	size := int(s.Places[last-1].To - from)
@@ -141,8 +142,9 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting chooses objects from the set stale, as long as their live bytes together fit into one new object. The
-// first object is chosen even if it is too large.
+// chooseFitting returns a subset of the candidate objects whose live bytes together fit into one new object. The stale
+// argument holds the candidates, which may also be sparse objects. The first candidate with live bytes is chosen even
+// if it is too large.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]bool {
 	chosen, bytes := map[uint64]bool{}, 0
 	for object := range stale {
@@ -160,7 +162,8 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 // times as many bytes as it copies.
 //
 // The object's index counts as live too. Otherwise a newly compacted object with a large index could look sparse, and
-// be compacted again. The field w.places serves as an estimate of the index's size.
+// be compacted again. The index's size is estimated by usage.places, because an index lists the same ranges as a flush
+// command.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -177,7 +180,7 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 // small chooses small objects to merge into one new object. To avoid copying the same bytes often, it chooses none
 // unless one of these holds:
 //   - the chosen objects together fill the new object;
-//   - their total size is at least the constant growth times the size of the largest one.
+//   - the new object is much larger than the largest chosen one, by at least the factor that the constant growth sets.
 func small(objects map[uint64]usage) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
@@ -240,8 +243,9 @@ func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	return p.copies
 }
 
-// idle reports whether a stream is unlikely to be used again soon, so that joining its small ranges is worthwhile. The
-// time since the stream's last use must exceed both:
+// idle reports whether a stream is unlikely to be used again soon, so that joining its small ranges is worthwhile.
+// (Elsewhere, an idle stream is merely one whose bytes are all flushed.) The time since the stream's last use must
+// exceed both:
 //   - one hour;
 //   - a quarter of the time between the stream's creation and its last use.
 func idle(s *stream.Flushed, now int64) bool {
@@ -285,9 +289,9 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join merges adjacent small runs (sequences of a stream's ranges) into larger runs. A run is small if it has at most
-// limit bytes. Adjacent small runs are merged only if together they have at least growth*limit bytes. All other runs
-// are returned unchanged.
+// join merges adjacent small runs into larger ones, and returns all other runs unchanged. A run is small if its size in
+// bytes is at most the given limit. To avoid copying the same bytes often, join merges runs only if their total size
+// exceeds that limit by a large factor (see growth).
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i
@@ -307,8 +311,8 @@ func join(all []run, limit uint64) (joined []run) {
 	return joined
 }
 
-// joinSmallest joins the two adjacent runs with the smallest combined size. It returns false if no two adjacent runs
-// together have fewer than maxBytes bytes.
+// joinSmallest joins the two adjacent runs with the smallest combined size, and reports whether it did. It does nothing
+// if that size would be maxBytes or more.
 func joinSmallest(all *[]run) bool {
 	best, least := -1, uint64(maxBytes)
 	for i := 1; i < len(*all); i++ {

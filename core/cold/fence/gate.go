@@ -13,12 +13,16 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long a command waits for the Gate to open. It equals the time that a command waits for a leader
-// election.
+// admitTimeout is how long Admit waits for the Gate to open. A command waits equally long for a leader election.
 const admitTimeout = 10 * time.Second
 
-// Gate blocks commands until a node has compared its state with the object store, and rejects them permanently once the
-// node must stop. A nil Gate admits everything.
+// Gate decides whether a node may propose commands. It is unrelated to a bucket's creation fence, which other packages
+// also call a gate. It has three states:
+//   - Undecided, at startup: commands wait while the node compares its state with the object store.
+//   - Open: commands pass.
+//   - Shut: commands are rejected, because the node must stop. This state is permanent.
+//
+// A nil Gate is always open.
 type Gate struct {
 	decided chan struct{} // closed when the gate opens or shuts
 	decide  sync.Once
@@ -27,7 +31,7 @@ type Gate struct {
 
 func newGate() *Gate { return &Gate{decided: make(chan struct{})} }
 
-// open lets commands pass, unless the gate has been shut permanently.
+// open opens an undecided Gate. A Gate that is shut stays shut.
 func (g *Gate) open() { g.decide.Do(func() { close(g.decided) }) }
 
 // shut rejects all further commands.
@@ -36,7 +40,8 @@ func (g *Gate) shut(reason error) {
 	g.open()
 }
 
-// abandon shuts the gate if it has been neither opened nor shut yet.
+// abandon shuts the Gate if it is still undecided, so that waiting commands fail. Guard.Run calls it on return, because
+// it will no longer open the Gate.
 func (g *Gate) abandon() {
 	g.decide.Do(func() {
 		g.reason.Store(new(group.ErrShutdown))
@@ -44,7 +49,7 @@ func (g *Gate) abandon() {
 	})
 }
 
-// IsOpen reports whether Admit would return nil at once.
+// IsOpen reports whether the Gate is open, so that every command passes without waiting.
 func (g *Gate) IsOpen() bool {
 	if g == nil {
 		return true
@@ -57,10 +62,10 @@ func (g *Gate) IsOpen() bool {
 	}
 }
 
-// Wait blocks until the gate opens or shuts, or ctx is done. It returns nil if the gate is open. If the gate is shut,
-// it returns the reason why the node must not serve.
+// Wait blocks while the Gate is undecided, or until ctx is done. It returns nil if the Gate is open. If the Gate is
+// shut, it returns the reason why the node must not serve.
 //
-// The gate normally opens once the node has compared its state with the object store. It also opens if the node has to
+// The Gate normally opens once the node has compared its state with the object store. It also opens if the node has to
 // serve without that check, for example because the store is unreachable.
 func (g *Gate) Wait(ctx context.Context) error {
 	if g == nil {
@@ -77,7 +82,8 @@ func (g *Gate) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Admit returns nil if a command may be proposed.
+// Admit returns nil if a command may be proposed. While the Gate is undecided, bookkeeping commands pass at once (see
+// isBookkeeping), and all others wait for up to admitTimeout.
 func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	if g.IsOpen() || g.reason.Load() == nil && isBookkeeping(c) {
 		return nil
@@ -90,9 +96,9 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands may be proposed
-// before the gate opens, or the node could deadlock while it starts. The gate opens only after the node has compared
-// its state with the store and has claimed the root. Both steps may need to commit such commands.
+// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands must pass while
+// the Gate is undecided, or the node could deadlock at startup. The Gate normally opens only after the node has
+// compared its state with the store and has claimed a root, and both steps may need to commit such commands.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

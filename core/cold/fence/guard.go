@@ -1,9 +1,9 @@
-// Package fence keeps a node from serving or writing when its object store holds changes that the node lacks: after a
-// disk rollback, while a copy of its data directory is running, or after a restore.
+// Package fence keeps a node from serving or writing when its object store holds changes that the node lacks. That
+// happens after a disk rollback, after a restore, or while another node runs on a copy of the data directory.
 //
-// When the node starts, a Guard claims the store with the cluster's Identity and compares the checkpoints there with
-// the groups' lineages, while its Gate holds writes back. Afterwards it keeps checking that no restore has taken the
-// store over. An unreachable store does not keep a node from serving.
+// When the node starts, a Guard claims the store with the cluster's Identity, and compares the checkpoints there with
+// the groups' lineages. Meanwhile, the Guard's Gate makes writes wait. Afterwards the Guard keeps checking that no
+// restore has taken the store over. An unreachable store does not keep a node from serving.
 package fence
 
 import (
@@ -35,7 +35,8 @@ const (
 	identityTimeout = 5 * time.Second
 	// identityRetry is the pause after a read that failed.
 	identityRetry = 2 * time.Second
-	// leaderRetry is the pause after an attempt that found group 0 without a leader.
+	// leaderRetry is the pause before the store is verified again, if the last attempt failed because group 0 had no
+	// leader.
 	leaderRetry = 250 * time.Millisecond
 )
 
@@ -57,13 +58,15 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed tells the node whether the store is known to belong to this cluster. The Guard calls it in two cases:
-	//   - With own=false, after the first attempt to verify the store has failed.
-	//   - With own=true, after an attempt has passed all checks. An error from Claimed makes that attempt fail.
+	// Claimed reports the outcome of verifying the store at startup. The Guard calls it in two cases:
+	//   - With own=false if the first attempt fails and will be retried. The store's owner is then still unknown.
+	//   - With own=true when an attempt has shown that the store belongs to this cluster and has passed all other
+	//     checks. If Claimed returns an error, that attempt fails.
 	Claimed func(ctx context.Context, own bool) error
-	// Verified is called once, when checkpoints may be written.
+	// Verified is called once, after the store has passed verification. From then on the node may write checkpoints.
 	Verified func(manifest.Identity)
-	// Refuse records that the data directory must not serve again, and returns the error for the operator.
+	// Refuse marks the data directory as outdated, so that the node refuses to start from it again. It returns the
+	// error to show to the operator.
 	Refuse func(reason error) error
 	// Stop stops the node. It is called at most once.
 	Stop func(reason error)
@@ -84,12 +87,13 @@ type Guard struct {
 	stopped  atomic.Bool
 }
 
-// NewGuard returns a Guard whose gate blocks commands until Run opens or shuts it.
+// NewGuard returns a Guard whose Gate is undecided. Commands wait until Run has decided whether to admit or reject
+// them.
 func NewGuard(o Options) *Guard {
 	return &Guard{options: o, gate: newGate(), claims: make(chan struct{}, 1), claimed: make(chan struct{})}
 }
 
-// Gate returns the gate that all commands must pass.
+// Gate returns the Guard's Gate. The node must call Gate.Admit before it proposes any command.
 func (g *Guard) Gate() *Gate { return g.gate }
 
 // Stopped reports whether the store must not be written any more.
@@ -113,15 +117,15 @@ func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifes
 	g.watch(ctx, id)
 }
 
-// open opens the gate, unless the node is shutting down.
+// open lets commands pass the Gate, unless the node is shutting down.
 func (g *Guard) open(ctx context.Context) {
 	if ctx.Err() == nil {
 		g.gate.open()
 	}
 }
 
-// openUnlessAnswered tests with one read whether the store is reachable. If the read fails or times out, it opens the
-// gate, so that the node can serve during a store outage.
+// openUnlessAnswered tests with one read whether the store is reachable. If the read fails or times out, it lets
+// commands pass the Gate, so that the node can serve during a store outage.
 func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	reading, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
@@ -130,11 +134,11 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 	}
 }
 
-// openOnceClaimed opens the gate, which lets the node accept writes. If this node leads group 0, it first waits for up
-// to answerTimeout until the flusher has claimed that group's root.
+// openOnceClaimed opens the Gate, so that the node accepts writes. If this node leads group 0, it first waits until the
+// flusher has claimed that group's root, but no longer than answerTimeout.
 //
-// The wait guards against two copies of a data directory that start at the same moment. The store is then ahead of
-// neither copy, so both pass the check at startup. But only one of them can claim the root.
+// The wait matters if two nodes start at the same moment from copies of one data directory. Both pass the check at
+// startup, because the store has no changes that either lacks. But only one of them can claim the root.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -178,9 +182,9 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	o := &g.options
 	id, err := o.Identity.Ensure(ctx)
 	if err != nil {
-		// Group 0 has no quorum, so the identity is unavailable. If this node already leads other groups, open the
-		// gate, so that those groups can serve. Otherwise the node is merely waiting for its peers to start, and the
-		// gate keeps blocking commands.
+		// Group 0 stores the identity and has no quorum, so the store cannot be verified now. If this node leads other
+		// groups, let commands pass the Gate, so that those groups can serve. If it leads none, it is merely waiting
+		// for its peers to start, and commands keep waiting.
 		if len(o.Groups.Led()) > 0 {
 			g.open(ctx)
 		}

@@ -24,8 +24,8 @@ type Endings struct {
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
 	incomplete bool    // e.list lacks some streams that ended since the root's checkpoint
 
-	// The remaining fields describe the last cut, which is the state that was frozen for the newest checkpoint. That
-	// checkpoint may not be in the object store yet.
+	// The remaining fields describe the last cut: the view of the state from which the newest checkpoint is written.
+	// Unlike the checkpoint in e.root, that one may not be in the object store yet.
 	beforeCut          int    // number of leading elements of e.list that ended before the cut
 	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
 	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which clients may see only later
@@ -80,20 +80,22 @@ func (e *Endings) add(s ended, groups int) {
 	e.list = append(e.list, s)
 }
 
-// endedBytes returns an upper bound on a name's size in a heartbeat. JSON escaping can turn one byte into six.
+// endedBytes returns an upper bound on the bytes that one manifest.Ended with this name adds to a heartbeat. JSON
+// escaping can turn each byte of the name into six.
 func endedBytes(name stream.Name) int { return 6*len(name) + 64 }
 
-// BeginCut notes which streams have ended before a new checkpoint. Call it just before the state is frozen for that
-// checkpoint. Once the checkpoint is written, the Published method drops those streams from e.list. It keeps the
-// streams that end after this call, because the checkpoint may still show them as live.
+// BeginCut remembers the current length of e.list. Call it just before the state is frozen for a checkpoint.
+//
+// That checkpoint will reflect everything in the list so far, so the Published method can drop those elements. Elements
+// that are added later must stay, because the checkpoint may still show their streams as live.
 func (e *Endings) BeginCut() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut records the highest incarnation in the given cut. Streams with a higher one are not in the checkpoint, so
-// their end need not be tracked. Call EndCut after BeginCut, once the state is frozen.
+// EndCut records the highest incarnation in the given cut. A stream with a higher incarnation is not in the checkpoint,
+// so the heartbeat need not report its deletion or expiry. Call EndCut after BeginCut, once the state is frozen.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -103,7 +105,8 @@ func (e *Endings) EndCut(cut *stream.Cut) {
 	}
 }
 
-// Published records that the object store has the checkpoint that the last call of BeginCut started.
+// Published records that the checkpoint of the last cut is now in the object store. It drops the elements of e.list
+// that the checkpoint reflects (see BeginCut).
 func (e *Endings) Published(term, applied uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

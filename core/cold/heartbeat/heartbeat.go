@@ -1,8 +1,9 @@
 // Package heartbeat keeps the object store's heartbeat current.
 //
-// The heartbeat (manifest.Heartbeat) tells readers that use only the object store how far they can trust the latest
-// checkpoints: for each group it has the term that the leader has just confirmed, and the streams that have ended since
-// the checkpoint. The leader of group 0 collects this from all leaders and writes it.
+// Some readers use only the object store, without asking a node. The heartbeat (manifest.Heartbeat) tells them how far
+// they can trust the latest checkpoints. For each group, it has the term of a leader that has just confirmed that it
+// still leads. It also lists the streams that were deleted or have expired since the group's checkpoint. The leader of
+// group 0 collects this from all leaders, and writes the heartbeat.
 package heartbeat
 
 import (
@@ -19,13 +20,13 @@ import (
 )
 
 const (
-	// confirmTimeout is how long a heartbeat waits for the leaders of all groups.
+	// confirmTimeout is how long the heartbeat's writer waits for the groups' leaders to report their statuses.
 	confirmTimeout = 2 * time.Second
 	// writeTimeout bounds one write to the object store.
 	writeTimeout = 5 * time.Second
 )
 
-// Statuses are the confirmed states of some groups, by group number.
+// Statuses maps group numbers to the status that each group's leader has reported. It need not have all groups.
 type Statuses = map[uint32]manifest.GroupStatus
 
 // Group is a replica that this node leads, or led a moment ago.
@@ -35,7 +36,7 @@ type Group interface {
 	Term() uint64
 	// Confirm returns nil if this node leads and has applied all writes acknowledged before the call.
 	Confirm(ctx context.Context) error
-	// View calls the given function with the replica's state and the group's time.
+	// View calls the given function with the replica's state and the leader's current time, in Unix milliseconds.
 	View(read func(m *stream.Machine, now int64))
 	Lineage() manifest.Lineage
 	Endings() *Endings
@@ -43,8 +44,8 @@ type Group interface {
 	RequestCheckpoint()
 }
 
-// Fence guards against two copies of a cluster that use the same store, for example after data directories were copied.
-// It keeps a node from overwriting a heartbeat that the other copy has written.
+// Fence keeps a node from overwriting a heartbeat that a duplicate of its cluster has written. Such a duplicate arises,
+// for example, if nodes are started from copied data directories and use the same object store.
 type Fence interface {
 	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
 	RootClaims() <-chan struct{}
@@ -72,7 +73,7 @@ type Reporter struct {
 
 const statusesCall = rpc.JSON[rpc.None, Statuses](rpc.Statuses)
 
-// Asker returns a function for Reporter.Ask that calls members through c.
+// Asker returns an implementation of Reporter.Ask, which requests a member's statuses with an RPC through c.
 func Asker(c rpc.Caller) func(context.Context, string) (Statuses, error) {
 	return func(ctx context.Context, member string) (Statuses, error) {
 		return statusesCall.Ask(ctx, c, member, rpc.None{})

@@ -10,11 +10,11 @@ import (
 	"ursula/core/objstore"
 )
 
-// BackupsPrefix is the key prefix of named backups.
+// BackupsPrefix is the prefix of the object keys under which the parts of backups are stored.
 const BackupsPrefix = "backups/"
 
-// BackupID identifies a backup. Request is never reused, so a late write or deletion for an earlier backup cannot
-// affect a new one with the same name.
+// BackupID identifies a backup. A name can be reused, but the Request field is unique. So a delayed write or deletion
+// for an earlier backup cannot affect a new backup with the same name.
 type BackupID struct {
 	Name    string `json:"name"`
 	Request string `json:"request"` // unique id of the request; begins with its time, such as 20261222T160512Z

@@ -60,13 +60,14 @@ type Ended struct {
 	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
 	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
-	// Replaced says why the Again field is set. If Replaced is true, this incarnation has ended and a new stream of the
-	// same name exists. If it is false, the stream is still live, and only its entry in the checkpoint is outdated.
+	// Replaced distinguishes the two cases in which the Again field is true:
+	//   - If Replaced is true, the incarnation was deleted or has expired, and a new stream has the same name.
+	//   - If Replaced is false, the stream still exists, and only its entry in the checkpoint is outdated.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// Deleted reports whether the incarnation is known to be deleted or expired. If it returns false, the stream may still
-// exist, and be listed only because it was trimmed or got a stream snapshot after the checkpoint.
+// Deleted reports whether the incarnation is known to be deleted or expired. That is not so for every Ended: the
+// heartbeat also lists live streams that were trimmed, or got a stream snapshot, after the checkpoint.
 func (e Ended) Deleted() bool { return !e.Again || e.Replaced }
 
 // ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps objstore.ErrNotFound if
@@ -137,8 +138,8 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	return next.run()
 }
 
-// complete returns the statuses for the next heartbeat, with their ages set. A group without a usable new status keeps
-// its previous one.
+// complete returns the statuses for the next heartbeat, and sets their Age fields. A group keeps its previous status if
+// it has no new one, or if Identity.replaces rejects the new one.
 func (w *HeartbeatWriter) complete(groups []GroupStatus, askedAt, now time.Time) []GroupStatus {
 	all := make([]GroupStatus, max(len(groups), len(w.present.Groups)))
 	copy(all, groups)

@@ -32,9 +32,9 @@ type Identity struct {
 	// Compress allows nodes that run with --cold-compress auto to compress cold objects. It is false only if release
 	// 0.2 created the identity, because that release cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
-	// Copy is true for a store that only holds backups copied from another store. No cluster may use it, except through
-	// a restore. In particular, the cluster that the backups came from would take the copied objects for orphans, and
-	// delete them.
+	// Copy is true for a store that only holds backups copied from another store. A cluster may be restored from such a
+	// store, but must not otherwise use it. That includes the cluster that wrote the backups: its state may no longer
+	// know the copied objects, so it would delete them as orphans.
 	Copy bool `json:"copy,omitempty"`
 }
 
@@ -109,7 +109,8 @@ func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error
 // identity usually has the next epoch. The error wraps objstore.ErrConflict if the store does not have the old identity
 // any more.
 //
-// Leaders of earlier epochs can still write a root until the restored cluster has claimed that root.
+// Succeed does not fence the old cluster's leaders. Each of them can still write its group's root, until the restored
+// cluster has claimed that root.
 func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) error {
 	present, version, err := readIdentity(ctx, b)
 	if err != nil {
@@ -130,7 +131,8 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 // or status may predate a split. The slot then belongs to the group with the highest number, because a split always
 // gives the child a higher number than all existing groups.
 
-// ShareOf returns a group's slots. The recorded argument is the Share field of the group's root or heartbeat status.
+// ShareOf returns the slots that a group owns. As the second argument, pass the Share field of the group's root or of
+// its status in the heartbeat.
 //
 // That field is nil if the group has no checkpoint yet, or if the writer ran a release that does not support splits.
 // The result then depends on the group:
@@ -146,7 +148,8 @@ func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	return slot.Share{}
 }
 
-// Owner returns the group that owns a slot. ok is false if no group with a known status has the slot.
+// Owner returns the group that owns a slot according to the heartbeat. It skips groups for which the heartbeat has no
+// status. ok is false if none of the other groups has the slot.
 func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	for i, g := range slices.Backward(h.Groups) {
 		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {
@@ -161,11 +164,12 @@ func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether a group's next status may replace its previous status (before) in the heartbeat.
+// replaces reports whether a group's status in the heartbeat may be updated. The arguments are the group's new status
+// (next), its previous status (before), and the statuses of all higher-numbered groups (later). Those groups include
+// any children, because a child always has a higher number than its parent.
 //
-// It may, unless a split has moved slots from the group to a child that the heartbeat does not show yet. The heartbeat
-// would then have no group for those slots, and readers could not find their streams. A child always has a higher
-// number than its parent, so the later argument holds the statuses of all higher-numbered groups.
+// The update must wait if a split has moved slots to a child that the heartbeat does not list yet. Otherwise no group
+// in the heartbeat would have those slots, and readers could not find their streams.
 func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

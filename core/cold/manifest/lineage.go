@@ -12,8 +12,9 @@ type Span struct {
 	ID    string `json:"id"`    // random; empty for the part of the log before the first recorded leadership
 	First uint64 `json:"first"` // index of the command that recorded the span
 	Last  uint64 `json:"last"`  // index of the span's last command
-	// Pinned keeps the span in the lineage when Extend drops old spans. It is set while a root in some object store may
-	// have been last written by this span's leader. CheckRoot accepts such a root only if it finds this span.
+	// Pinned keeps the span in the lineage when Extend drops old spans. CheckRoot accepts a root only if the lineage
+	// has the span of the leader that wrote it. So a span stays pinned while its leader may be the last writer of the
+	// group's root, in the current object store or in one that the cluster used earlier.
 	Pinned bool `json:"pinned,omitempty"`
 }
 
@@ -26,14 +27,16 @@ type Lineage []Span
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned is how many spans Extend keeps after each pinned span. The span of the leader that last claimed the
-	// root must stay in the lineage, so that leader marks its span as Pinned. But the leader may stop after the claim
-	// and before it sets the mark. Its span then closely follows an earlier pinned one, and is kept for that reason.
+	// afterPinned is how many spans Extend keeps after each pinned span, although they are not pinned themselves. The
+	// lineage must keep the span of the leader that last claimed the root. That leader pins its span after the claim,
+	// but may stop in between. Keeping a few more spans covers this case, because the unpinned span closely follows the
+	// pinned span of an earlier leader.
 	afterPinned = 3
 )
 
-// At returns the lineage of the state at the given log index: it drops later spans, and ends the last remaining span no
-// later than that index. If l is empty, no leadership has been recorded, and the result is one span without an ID.
+// At returns the lineage as it was at the given log index. It drops the spans that begin after that index, and
+// truncates the span that contains it. If the index is beyond the newest span, At extends that span to it. If l is
+// empty, no leadership has been recorded, and the result is one span without an ID.
 func (l Lineage) At(applied uint64) Lineage {
 	if len(l) == 0 {
 		return Lineage{{Last: applied}}
@@ -79,12 +82,12 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns the lineage with its Pinned flags updated. A pinned span is kept when old spans are dropped, so that a
-// root written by that span's leader can still be recognized. Call Pin after the leader of the given term has claimed a
-// root. Pin pins the span of that term. It unpins the span with replacedID, whose leader wrote the previous root.
+// Pin returns the lineage with its Pinned flags updated (see Span.Pinned). Call it after the leader of the given term
+// has claimed the root. It pins the span of that term. It unpins the span whose ID is replacedID, which belongs to the
+// leader that wrote the previous root.
 //
-// Other pinned spans stay pinned. Their leaders may have written the roots in object stores that the cluster used
-// earlier. The cluster can return to such a store only if it still recognizes those roots.
+// Other pinned spans stay pinned. Their leaders may have written the group's root in an object store that the cluster
+// used earlier. If the cluster switches back to that store, CheckRoot needs the span to accept the root there.
 func (l Lineage) Pin(term uint64, replacedID string) Lineage {
 	pinned := slices.Clone(l)
 	for i, s := range pinned {
@@ -99,11 +102,11 @@ func (l Lineage) includes(other Lineage) bool {
 	return slices.ContainsFunc(l, func(s Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }
 
-// includesUnrecorded reports whether the history l includes the checkpoint in r, for a root that has no lineage.
+// includesUnrecorded reports whether l includes all commands of the checkpoint in r. It is for roots without a lineage,
+// which leaders on an older release wrote.
 //
-// Such a root comes from a leader that ran an older release. That leader added no span (the record of a leadership) to
-// the lineage. Its commands count as part of the preceding span, which is the last one with a lower term. So the
-// checkpoint's log index must not be beyond the end of that span.
+// Such a leader added no span of its own, so its commands extended the previous leader's span. That is the last span
+// with a term lower than the root's. So l includes the checkpoint if that span reaches the root's log index.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
@@ -126,12 +129,13 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed checks that the history l has all commands that the heartbeat reports for a group. The heartbeat says
-// that the leader of the given term has applied the log up to the given index. If that term ends at an earlier index in
-// l, CheckConfirmed returns an error that wraps ErrBehind.
+// CheckConfirmed checks that l includes all commands that the heartbeat reports for a group. According to the
+// heartbeat, the leader of the given term had applied the log up to the given index. If the span of that term ends
+// before this index, the error wraps ErrBehind.
 //
-// Call it only after CheckRoot has passed, which rules out a diverged history. CheckConfirmed cannot detect one: it
-// identifies a leadership only by its term, and two diverged copies of a cluster can use the same terms.
+// Call it only after CheckRoot has passed, which shows that l has not diverged from the object store. CheckConfirmed
+// cannot detect a divergence: it finds the span by its term, and two diverged copies of a cluster can use the same
+// terms.
 func (l Lineage) CheckConfirmed(group uint32, term, index uint64) error {
 	for _, s := range l {
 		if s.ID != "" && s.Term == term && s.Last < index {
@@ -160,18 +164,18 @@ func (r Relation) String() string {
 
 // Compare returns the relation between two states of one group, which must belong to the same store and epoch. There
 // are three special cases:
-//   - Compare ignores leaderships at the end of a lineage that committed nothing but their own record. A node with an
-//     outdated data directory can add one: it starts, becomes leader, and is then stopped.
-//   - States that are more than 64 leaderships apart are reported as Diverged.
+//   - Compare ignores spans without real changes at the end of a lineage (see withoutIdleSpans). An outdated node adds
+//     such a span if it starts, becomes leader, and is then stopped. That must not make its state count as diverged.
+//   - States that are more than 64 leaderships apart may be reported as Diverged, because a lineage drops old spans.
 //   - States without recorded leaderships are compared by log index.
 func Compare(a, b Lineage) Relation {
 	a, b = a.withoutIdleSpans(), b.withoutIdleSpans()
 	return relation(b.includes(a), a.includes(b))
 }
 
-// CompareRoot is like Compare. It returns the relation of the checkpoint in r to the state with the lineage l. If the
-// group has written no checkpoint in the root's store epoch yet, the root stands for the empty state. That state is an
-// ancestor of all others.
+// CompareRoot is like Compare, but its first state is the checkpoint in r. A root has no checkpoint until the group
+// writes its first one in that store epoch. Such a root counts as the empty state, which is an ancestor of all other
+// states.
 func CompareRoot(r *Root, l Lineage) Relation {
 	if r.Applied == 0 {
 		return Compare(nil, l)

@@ -2,15 +2,19 @@
 // each group's stream entries. Restores use it, and so do readers that access the store without a node.
 // docs/internals/formats/manifest.md has the formats.
 //
-// The identity names the store. A group's root describes a checkpoint: the group's state at one log index. It
-// references tables, which are stored in cold objects. A full table has the entry of every stream, and each later table
-// has the changes since, with tombstones for deleted names. The newest entry of a name wins.
+// The store's Identity says which cluster owns it. Each group has a root, which describes a checkpoint: the group's
+// state at one log index. The root references tables, which are stored in cold objects. The first table has the entry
+// of every stream. Each later table has the changes since the one before, with tombstones for deleted streams. A
+// stream's newest entry wins.
 //
-// Invariants: a root is never replaced by one of a lower epoch or term, nor, within an epoch, by one of an earlier
-// checkpoint or a diverged lineage; a fenced Writer never writes again; all data returned has passed its checksum.
+// Invariants:
+//   - A root is never replaced by one of a lower epoch or term.
+//   - Within an epoch, a root is never replaced by one with an earlier checkpoint or a diverged lineage.
+//   - A fenced Writer never writes again.
+//   - All data that the package returns has passed its checksum.
 //
-// The package does not know what entries and the state of a group mean, when a checkpoint
-// is due, or which objects may be deleted.
+// The package does not interpret stream entries or a group's state. It does not decide when a checkpoint is due, or
+// which objects may be deleted.
 package manifest
 
 import (
@@ -78,9 +82,10 @@ func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 // ErrOverlap means that the keys of two stores cannot be told apart.
 var ErrOverlap = errors.New("one store is in the directory private/ of another, so their objects cannot be told apart")
 
-// CheckOverlap returns ErrOverlap if the directory private/ of this store contains a second store. This store uses that
-// directory for its cold objects with metadata entries. The second store's cold objects would have keys of the same
-// form, so IsStoreKey could not tell which store an object belongs to.
+// CheckOverlap returns ErrOverlap if a second store was created in this store's subdirectory private/.
+//
+// That subdirectory is where this store keeps the objects that hold metadata entries. Their keys have the same form as
+// those of the second store's cold objects. IsStoreKey could therefore not tell which store an object belongs to.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {

@@ -34,9 +34,9 @@ type Root struct {
 
 	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see ShareOf
 
-	// Lineage is the group's lineage at the time when the root was written. It may include commands that are newer than
-	// the checkpoint. A Writer fills it in. Older releases that do not know this field ignore it, and drop it when they
-	// claim the root.
+	// Lineage is the group's lineage at the time when the root was written. It may therefore extend to a later log
+	// index than the checkpoint (Applied). A Writer fills it in. Older releases that do not know this field ignore it,
+	// and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor. The next leader
 	// clears it when it claims the root.
@@ -146,14 +146,16 @@ func NewWriter(b objstore.Conditional, store Identity, group uint32) *Writer {
 
 // WithLineage sets the function that returns the group's current lineage. Call it before Claim. It has two effects:
 //   - The writer records the lineage in each root.
-//   - The writer fails with ErrBehind if the stored root shows commands that the lineage lacks. It keeps that root.
+//   - The writer refuses to replace a root whose author had applied log entries that the current lineage does not
+//     include, as after a disk rollback. It fails with ErrBehind instead.
 func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
 }
 
-// Replaced returns the ID of the leadership that wrote the previous root, which Claim has overwritten. The ID comes
-// from that root's lineage, and is "" if the root had none. The caller passes it to Lineage.Pin.
+// Replaced returns the ID of the leadership that wrote the root which Claim has overwritten. It returns "" if that root
+// had no lineage. A lineage keeps that leadership pinned in order to recognize its root. The root is now gone, so the
+// caller passes the ID to Lineage.Pin to unpin it.
 func (w *Writer) Replaced() string { return w.replaced }
 
 // Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.

@@ -236,8 +236,8 @@ func (e *entries) next() bool {
 	return e.err == nil
 }
 
-// take consumes a byte string that is prefixed with its length plus bias. Names have a bias of 0. Stream entries have a
-// bias of 1, because the prefix 0 marks a tombstone.
+// take consumes a length-prefixed byte string. The stored prefix is the string's length plus the given bias. Pass 0 for
+// a name. Pass 1 for a stream entry, where the prefix 0 is reserved for a tombstone.
 func (e *entries) take(bias uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
 	if n <= 0 || length < bias || length-bias > uint64(len(e.rest)-n) {

@@ -2,10 +2,12 @@
 // handlers of nodes, edges and admin ports call a Policy before they read a
 // request's body or act on it.
 //
-// Each name is authorized once, by the node that parses it from the request. Usually that is the node with the client's
-// connection. When it forwards an append to a leader, the leader does not authorize it again, because the leader
-// accepts calls only from nodes of the cluster. A subscription request is proxied with the client's headers, because
-// the node that serves it parses the body, and must authorize the streams named there.
+// Access to each stream or other resource in a request is checked once, by the node that parses the resource's name.
+// Usually that is the node with the client's connection. When that node forwards an append to a leader, the leader does
+// not check it again, because it accepts calls only from nodes of the cluster.
+//
+// Subscription requests differ, because their body names streams, and only the node that serves the request parses the
+// body. So they are proxied with the client's headers, and that node checks access to those streams.
 //
 // The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their clients send no
 // credentials, and the responses reveal no stream.
@@ -65,15 +67,18 @@ type Policy interface {
 	// the request. It must not read the body, keep r, or block, because it runs for every request. The errors are those
 	// of this package.
 	//
-	// The decision holds for the request. A read may be revoked while it runs (Grant.Watch).
+	// The decision is valid until the request ends, even if permissions change meanwhile. The exception is a read,
+	// which the policy may revoke while it runs (see Grant.Watch).
 	Allow(r *http.Request, op Operation, name string) (Grant, error)
 }
 
 type furtherKey struct{}
 
-// Further returns a copy of r for further Policy.Allow calls on a request that has already been allowed once. A
-// long-running request uses the copy for each call after its first. These calls do not count against the client's
-// limits. Their grants need no Watch, because the caller calls Allow again before it sends more data.
+// Further returns a copy of r that is marked as already allowed once. A handler that calls Policy.Allow repeatedly for
+// one request passes the copy in each call after the first. These calls do not count against the client's limits.
+//
+// The policy need not set Grant.Watch for them. The handler notices a revocation anyway, because it calls Allow again
+// before it sends more data.
 func Further(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
 }
@@ -96,8 +101,9 @@ type Grant struct {
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
 
-	// Client identifies the client when the server accounts for resources that all clients share. A policy leaves it
-	// empty if it does not know the client. httpapi.Ask then fills in a name based on the client's network address.
+	// Client is the name under which the server counts this client's use of shared resources, such as memory. A policy
+	// leaves it empty if it does not know the client. httpapi.Ask then fills in a name based on the client's network
+	// address.
 	Client string
 
 	// Subscriptions lists the subscription ids that the client may use. An entry that ends in "*" stands for all ids
@@ -126,7 +132,8 @@ type Grant struct {
 }
 
 // End calls g.Done if it is set. The caller of Policy.Allow must call End exactly once, normally when the response has
-// ended. A grant for an additional stream that the request names, such as a fork's source, is ended immediately.
+// ended. If the grant is only for an additional stream that the request names, such as a fork's source, the caller
+// calls End immediately.
 func (g Grant) End() {
 	if g.Done != nil {
 		g.Done()

@@ -32,9 +32,10 @@ type Conn struct {
 	lingering atomic.Bool
 }
 
-// usedBonus makes the listener evict connections that never sent a request before those that did. The listener evicts
-// the connection that has been idle for longest. After a request, MarkIdle records an idle start time that is usedBonus
-// in the future, so the connection appears to have been idle for less time.
+// usedBonus is the advantage that a connection gets for having served a request. The listener evicts the connection
+// that has been idle for longest. After a request, MarkIdle adds usedBonus to the time at which the connection became
+// idle, so that it appears to have been idle for less time. Connections that never sent a request are therefore evicted
+// first.
 const usedBonus = 10 * time.Second
 
 // MarkIdle records that the server is waiting for the connection's next request. From now on, the listener may close
@@ -161,8 +162,8 @@ func (c *Conn) MarkRefused() {
 	}
 }
 
-// Client returns the client name from the last call of Charge. Before the first call it returns the name of the
-// anonymous client at the remote address. c may be nil.
+// Client returns the client name from the last call of Charge. Before the first call, it returns a name that is derived
+// from the remote IP address (see fair.Anonymous). c may be nil.
 func (c *Conn) Client() string {
 	if c == nil {
 		return ""

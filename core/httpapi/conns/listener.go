@@ -35,8 +35,8 @@ type Options struct {
 	Log *slog.Logger // nil discards
 }
 
-// Listener accepts TCP connections as *Conn. It returns other connections unchanged and
-// does not count them.
+// Listener is a net.Listener that limits the number of open TCP connections. It returns each of them as a *Conn. A
+// connection that is not TCP is returned unchanged, and does not count against the limit.
 type Listener struct {
 	net.Listener
 	options Options
@@ -218,9 +218,11 @@ const MaxRefused = 32
 // refusal, the listener waits up to the same time again, so that the client can read it.
 const refusalWait = time.Second
 
-// refuse sends Options.Refusal to the client and closes the connection. It does both in the background. At most
-// MaxRefused refused connections may be open at a time, so refuse first closes the oldest of them. The client of that
-// connection is the least likely to still send a request.
+// refuse sends Options.Refusal to the client and closes the connection. It does both in the background.
+//
+// A refused connection stays open for a while, to wait for its request (see sendRefusal). At most MaxRefused may be
+// open at a time, so refuse first closes the oldest. That one has waited longest, so its request is the least likely to
+// be still on its way.
 func (l *Listener) refuse(c *net.TCPConn) {
 	oldest := &l.refused[l.countRefusal()%MaxRefused]
 	if *oldest != nil {

@@ -48,10 +48,12 @@ func (l *Listener) takeSample() *sample {
 }
 
 // expendable returns the idle connections that may be closed, in the order in which to close them. A connection
-// qualifies in either of two cases:
-//   - it has been idle for at least 10 s (usedBonus);
-//   - it has been idle for at least s.keepUsed, and its client has many connections. That means more than floor
-//     connections, and at least half as many as the client that has the most.
+// qualifies if it has been idle for at least 10 s (the constant usedBonus).
+//
+// A connection of a client with many connections qualifies sooner, once it has been idle for s.keepUsed. A client has
+// many if both of these hold:
+//   - it has more connections than the floor argument;
+//   - it has at least half as many as the client that has the most.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -70,9 +72,9 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 	return order
 }
 
-// ofLargestUser picks a connection to close in favour of the client named other. It picks one of the client that has
-// the most connections, preferably an idle one. It returns nil unless that client has at least two connections more
-// than other, because the exchange would then not make the shares more equal.
+// ofLargestUser picks a connection to close, to make room for the client named other. The connection belongs to the
+// client that has the most connections, and is preferably idle. That client must have at least two connections more
+// than other, or ofLargestUser returns nil. With a smaller difference, the exchange would not make the two more equal.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -89,11 +91,11 @@ func (s *sample) ofLargestUser(other string) *Conn {
 // evictionOrder returns the connections that may be closed to make room for a new one, in this order:
 //   - connections that were refused, or that the listener is already closing;
 //   - the idle connections of known clients that s.expendable selects;
-//   - the remaining connections whose client is unknown or that are above the limit (s.unidentified and spares). Those
-//     from the address with the most of them come first, and among these the oldest.
+//   - waiting connections: the other ones that are above the limit (spares) or have no known client (s.unidentified).
+//     The remote address with the most waiting connections loses its connections first, starting with the oldest.
 //
-// A recently used connection is in the second group only if its client has more connections than the whole third group.
-// So a flood of new connections mostly evicts its own connections, and takes only idle ones from other clients.
+// A recently used connection is expendable only if its client's connections outnumber all waiting connections. So a
+// flood of new connections mostly evicts its own connections, and takes only idle ones from other clients.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

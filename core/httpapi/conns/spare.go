@@ -70,11 +70,11 @@ func (l *Listener) evictExpendable() bool {
 	return false
 }
 
-// promote moves a connection from above the limit (l.spares) to within it (l.conns), and reports whether it succeeded.
-// If l.conns is full, c takes the place of another connection. promote tries these in order:
+// promote moves c from above the limit (l.spares) to within it (l.conns), and reports whether it succeeded. client is
+// the client that c belongs to. If l.conns is full, c takes the place of the first of these that exists:
 //   - a connection whose client is unknown;
 //   - an idle connection that sample.expendable selects;
-//   - a connection of a client that has at least two connections more than the given client.
+//   - a connection whose client has at least two connections more than c's client.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true
@@ -92,10 +92,11 @@ func (l *Listener) promote(c *Conn, client string) bool {
 
 // takeSlot moves c from the connections above the limit (l.spares) to those within it (l.conns), and reports whether it
 // succeeded. If l.conns is full, c swaps places with another connection, so that no additional file descriptor is
-// needed. The other connection is:
-//   - preferably one whose client is still unknown. That connection stays open, in l.spares;
-//   - otherwise, and only if displace is true, one of the client that has the most connections. That connection is then
-//     closed.
+// needed.
+//
+// takeSlot prefers to swap with a connection whose client is still unknown, which then stays open in l.spares. If there
+// is none and displace is true, it asks sample.ofLargestUser for a connection whose client has the most connections. It
+// swaps with that connection and closes it.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()

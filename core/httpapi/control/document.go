@@ -81,7 +81,7 @@ func linkDocuments(links []wake.Link) []linkDocument {
 	return docs
 }
 
-// optional returns nil, JSON's null, for "".
+// optional returns a pointer to s, or nil if s is empty, so that an empty string is encoded as JSON null.
 func optional(s string) *string {
 	if s == "" {
 		return nil

@@ -1,9 +1,9 @@
 // Package control serves the paths below "{root}/__ds/": subscriptions, their leases and
 // callbacks, and the public keys of webhook signatures (PROTOCOL.md 6 and 7).
 //
-// It has the JSON forms of requests and responses, and the table from its errors to status and error codes. Every error
-// response is a problem document with the member "error": {"code", "message", ...}. Package subscription stores the
-// subscriptions and delivers their wakes.
+// The package defines the JSON forms of requests and responses, and maps errors to HTTP statuses and error codes. Every
+// error response is a problem document with an additional JSON field, "error": {"code", "message", ...}. Storing
+// subscriptions and delivering their wakes is the job of package subscription.
 package control
 
 import (
@@ -49,8 +49,8 @@ const Root = httpapi.Root + "__ds"
 
 // Options configure a handler. Access is required.
 type Options struct {
-	// Access authorizes the streams that a request's body names. httpapi.Handler has already authorized the request
-	// itself.
+	// Access checks the client's permissions for the streams that a request's body names. The permission to call the
+	// subscription API at all is checked earlier, by httpapi.Handler.
 	Access access.Policy
 
 	// PublicURL is the server's origin for clients, such as "https://streams.example".
@@ -162,8 +162,9 @@ func (h *handler) base(r *http.Request) string {
 	return scheme + host + Root
 }
 
-// Arrival returns the address at which a request arrived: the local address of its connection. If the request came over
-// the loopback interface with the Host "localhost:PORT", Arrival returns that Host instead.
+// Arrival returns the "host:port" at which a client reached this server, for use in callback URLs. That is the local
+// address of the request's connection, because a client could forge the Host header. Arrival accepts only one value of
+// that header, which names the same address: "localhost" with the connection's port, on the loopback interface.
 func Arrival(r *http.Request) string {
 	address, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if address == nil {
@@ -207,8 +208,8 @@ var errorTable = problem.Access(
 	problem.Otherwise(http.StatusServiceUnavailable, "unavailable"),
 )
 
-// refuse responds with the problem for an error. An error that is not in the table counts as a server failure: the
-// response allows a retry, and the log has the reason.
+// refuse sends the error response for err, as a problem document. An error that is not in errorTable counts as a server
+// failure. refuse then logs the error, and the response only tells the client that it may retry.
 func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	rule, detail, members := errorTable.Match(err), err.Error(), make(map[string]any)
 	if held, ok := errors.AsType[*wake.HeldError](err); ok {

@@ -52,7 +52,7 @@ func NewHop(leader func(home string) (node string, here bool),
 }
 
 // Or returns a handler that forwards a request about a subscription to the node that leads the subscription's group.
-// The handler passes the request to the local handler, here, in any of these cases:
+// The argument is the local handler, which serves the request instead in any of these cases:
 //   - the request is not about a single subscription;
 //   - this node is the leader;
 //   - no leader is known. Any write that the request makes then waits for a leader.
@@ -69,10 +69,9 @@ func (h *Hop) Or(here http.Handler) http.Handler {
 	})
 }
 
-// OrAny returns the handler that an edge uses for subscription requests, which an edge cannot serve itself. Like the
-// handler of Hop.Or, it forwards a request to the leader of the subscription's group. If it knows no leader for a
-// request, it forwards the request to the node that the reachable function returns. If that function returns "", it
-// responds with status 503.
+// OrAny returns the handler for subscription requests on an edge, which must forward all of them. Like Hop.Or, it
+// forwards a request to the leader of the subscription's group. If it knows no leader for a request, it calls reachable
+// to get some other node, and forwards the request there. If reachable returns "", the response has status 503.
 func (h *Hop) OrAny(reachable func() string) http.Handler {
 	return h.Or(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if node := reachable(); node != "" {

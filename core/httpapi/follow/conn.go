@@ -11,8 +11,8 @@ import (
 // flushAt is the number of buffered bytes at which SSE events are sent without waiting for more.
 const flushAt = 16 << 10
 
-// conn batches the events of one client, and ends its context when the connection has to end. It is not safe for
-// concurrent use.
+// conn buffers the SSE events for one client, and sends them in batches. When the connection has to end, conn cancels
+// the context that Server.open returned. It is not safe for concurrent use.
 type conn struct {
 	*Client
 	server *Server

@@ -1,9 +1,9 @@
 // Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or the states of all
 // streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
-// Both first register their streams or their prefix with the change feed, wait until the nodes have the registration,
-// and only then read. So no change is missed: a read sees it, or the feed reports it, or the feed reports a gap, after
-// which everything is read again.
+// A request of either kind registers its streams or its prefix with the change feed. It waits until the nodes have the
+// registration, and only then starts to read. So it misses no change: either a read sees the change, or the feed
+// reports it. If the feed reports a gap instead, the request reads everything again.
 //
 // Invariants:
 //   - a List sends the bytes of each stream once and in order. It uses the data of a change only if that begins at
@@ -62,7 +62,8 @@ type Options struct {
 type Client struct {
 	// Name identifies the client that is charged for the request.
 	Name string
-	// Holder's Evict method ends the request, for example when another client needs its memory.
+	// Holder can end the request, through its Evict method. That is used, for example, to free the request's memory for
+	// another client.
 	Holder fair.Holder
 	// Shrink is called with the new size of the list whenever a stream is dropped from it.
 	Shrink func(Size)
@@ -111,9 +112,9 @@ const (
 // name prefix counts as following one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns the weight of a request of this size in the server's limit on requests that follow many streams. The
-// weight reflects the request's memory. It is one for every 10 streams, or one for every 4 KiB of names if that is
-// more.
+// Slots returns how many slots a request of this size takes. All requests that follow many streams share a fixed number
+// of slots, and a request that needs more memory takes more of them. It takes one slot for every 10 streams, or one for
+// every 4 KiB of names if that is more.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
 // Server holds the limits that all clients share. Its methods may be called concurrently.
@@ -124,7 +125,7 @@ type Server struct {
 	buffers buffer.Pool
 }
 
-// New returns a server without clients.
+// New returns a Server with the given options.
 func New(o Options) *Server {
 	return &Server{options: o, queued: fair.New(maxAllQueued), turns: fair.New(maxTurns)}
 }

@@ -74,10 +74,12 @@ func (s *Server) List(client *Client, starts []Start) (*List, error) {
 	return l, nil
 }
 
-// Size returns the number of streams that the client may read, and the total length of their names.
+// Size returns the number of streams that the List currently follows, and the total length of their names. Streams that
+// were refused or dropped do not count.
 func (l *List) Size() Size { return l.open }
 
-// RefusedBytes returns the memory held for the streams that the client may not read.
+// RefusedBytes returns the memory that l.refused takes. It remembers each stream that the client asked for but may not
+// read, until Run has sent an error event for it.
 func (l *List) RefusedBytes() (bytes int64) {
 	for _, r := range l.refused {
 		bytes += int64(len(r.name) + refusalOverhead)

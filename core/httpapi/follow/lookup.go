@@ -15,8 +15,8 @@ import (
 // AttributeBatch is how many streams have their attributes looked up at a time. The attributes of one batch need at
 // most 1 MiB.
 //
-// The listings that nodes return have no attributes, so each stream needs a look-up of its own. Such a look-up returns
-// the attributes, whichever release the node runs.
+// Each stream needs a look-up of its own, because the listings that nodes return have no attributes. Nodes of every
+// release return the attributes in a look-up, so this also works during an upgrade.
 const AttributeBatch = 64
 
 // Found is the result of looking up one stream: its state, or an error.
@@ -58,7 +58,8 @@ func AttributesOf(info *stream.Info) json.RawMessage {
 	return json.RawMessage(cmp.Or(info.Attributes, "{}"))
 }
 
-// Marshal is json.Marshal without escapes for HTML, which could make attributes six times as long.
+// Marshal is like json.Marshal, but does not escape the HTML characters <, > and &. Each such escape takes six bytes,
+// so escaping could make a stream's attributes six times as long.
 func Marshal(document any) ([]byte, error) {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)

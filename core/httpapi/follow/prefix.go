@@ -18,7 +18,7 @@ import (
 const (
 	pageStreams = 1000
 
-	// infoOverhead is about the memory of a listed stream without its name.
+	// infoOverhead estimates the bytes of memory that one stream takes in a listing, not counting its name.
 	infoOverhead = 400
 
 	// maxHeads bounds the concurrent look-ups of changed streams. Each look-up times out after headTimeout, so that a
@@ -41,8 +41,8 @@ type prefix struct {
 	attributes bool // include attributes in states, and report their changes
 }
 
-// Prefix sends SSE events about all streams whose names begin with the given text, which has the form "bucket/prefix",
-// until ctx or the connection ends.
+// Prefix sends SSE events about all streams whose names begin with a prefix. The text argument is that prefix,
+// including the bucket: "bucket/prefix". Prefix runs until ctx is canceled or the connection ends.
 func (s *Server) Prefix(ctx context.Context, client *Client, text string, attributes bool) {
 	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)

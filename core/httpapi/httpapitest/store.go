@@ -82,8 +82,8 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 	return s.change("append", c)
 }
 
-// Change applies a command that has no method of its own in Store. For a trim, it first sets c.Before to the number of
-// records before the trim position, as a real node does.
+// Change applies any command for which Store has no specific method, such as a trim. A trim command must say how many
+// records precede the trim position (c.Before). Change fills in that number, as a real node does.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
 		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})

@@ -20,5 +20,5 @@
 //     transfer encodings or 1xx responses;
 //   - reading a body fails if it arrives too slowly (package pace).
 //
-// The package knows HTTP only, and the query parameter that marks a live read.
+// The package knows nothing about streams, with one exception: it recognises a live read by its query parameter.
 package lean

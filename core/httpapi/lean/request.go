@@ -187,8 +187,8 @@ func (b *body) receive(p []byte) (int, error) {
 	return n, err
 }
 
-// Interrupt makes this and all later reads fail as if the body was too slow. It may be
-// called concurrently while the handler runs.
+// Interrupt makes a read in progress, and all later reads, fail as if the body had arrived too slowly. Another
+// goroutine may call it while the handler runs.
 func (b *body) Interrupt() {
 	b.interrupted.Store(true)
 	_ = b.input.conn.SetReadDeadline(time.Unix(1, 0))
@@ -200,7 +200,7 @@ func (b *body) Client() string { return b.input.conn.Client() }
 // isBroken reports whether the rest of the body, and so the next request, cannot be read.
 func (b *body) isBroken() bool { return b.left > 0 && b.err != nil }
 
-// Close ends reading. The server drops the rest after the response.
+// Close makes later reads fail. The server discards the unread part of the body after it has sent the response.
 func (b *body) Close() error {
 	b.closed = true
 	return nil

@@ -10,11 +10,12 @@ import (
 	"time"
 )
 
-// unknown is the declared length of a body without a Content-Length.
+// unknown is the value of response.declared if the response has no Content-Length.
 const unknown = -1
 
 // response is the http.ResponseWriter of one request. It collects headers and body in pooled buffers, and sends them
-// with one write when the handler returns. A longer body is sent as the handler writes it.
+// with one write when the handler returns. If the body outgrows its buffer (blockSize), it is instead sent as the
+// handler writes it.
 type response struct {
 	conn   *conn
 	header http.Header
@@ -82,7 +83,8 @@ func (w *response) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// collect buffers p and returns true, if nothing has been sent yet and the body still fits into one buffer.
+// collect tries to add p to the buffered body, and reports whether it did. It fails if sending has already begun, or if
+// p does not fit into the buffer.
 func (w *response) collect(p []byte) bool {
 	if w.sent || len(w.body)+len(p) > blockSize {
 		return false

@@ -29,7 +29,8 @@ type Options struct {
 	Log *slog.Logger // logs panics and misuse by handlers; nil discards
 }
 
-// Server serves the small requests of a listener. Methods may be called concurrently.
+// Server accepts connections from a listener, and serves small HTTP/1.1 requests on them. It passes a connection with
+// any other request to net/http (see Server.Fallback). Its methods may be called concurrently.
 type Server struct {
 	options  Options
 	log      *slog.Logger
@@ -54,8 +55,7 @@ const blockSize = 4 << 10
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
 const DefaultIdleTimeout = 2 * time.Minute
 
-// New returns a server for l, which Shutdown and Close close. Call Serve to accept
-// connections.
+// New returns a server for the listener l. Call Serve to accept connections. Both Shutdown and Close close l.
 func New(l *conns.Listener, options Options) *Server {
 	options.IdleTimeout = cmp.Or(options.IdleTimeout, DefaultIdleTimeout)
 	options.Pacer = cmp.Or(options.Pacer, pace.New(pace.Default(), 0))
@@ -163,8 +163,7 @@ func (s *Server) stop() error {
 	return s.listener.Close()
 }
 
-// drain closes the idle connections. It returns a channel that signals, by being closed, that the server has no
-// connections left.
+// drain closes the idle connections. It returns a channel that is closed once the server has no connections left.
 func (s *Server) drain() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()

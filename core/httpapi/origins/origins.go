@@ -1,7 +1,8 @@
 // Package origins matches the Origin header of a browser against the origins that an operator allows.
 //
 // An allowed origin is exact, such as https://app.example.com, or has a wildcard for subdomains of any depth, such as
-// https://*.example.com. Scheme and port always match exactly. The package does not know what an origin is allowed to do.
+// https://*.example.com. Scheme and port always match exactly. The package only matches origins. Its callers decide
+// which permissions a match gives.
 package origins
 
 import (

@@ -44,8 +44,9 @@ type Interrupter interface {
 	Client() string // the client that sends the body, as returned by conns.Conn.Client
 }
 
-// sampleSize bounds the search for a request body to abort. When too many bodies are waiting for bytes, a Pacer looks
-// only at this many of the oldest ones, and picks the client that has the most of them.
+// sampleSize limits the search for a request body to abort when too many are waiting for bytes. A Pacer examines only
+// this many bodies, those that have waited longest. It aborts a body of the client that has the most bodies in this
+// sample.
 const sampleSize = 64
 
 // New returns a pacer that waits for up to maxBodies bodies at a time. 0 means no limit.
@@ -78,11 +79,11 @@ func (p *Pacer) Done(e *list.Element) {
 	p.awaited.Remove(e)
 }
 
-// Limits say how fast a request body must arrive. Each Step bytes must arrive within Wait, and the whole body within
-// Total.
+// Limits say how fast a request body must arrive. Step is a number of bytes. The client has the time Wait to send each
+// further Step bytes, and the time Total to send the whole body.
 //
-// Moving a connection's deadline is expensive, so a move by less than a quarter of Wait is skipped. In the worst case,
-// a client therefore has only three quarters of Wait for the next Step bytes.
+// Setting a connection's deadline is expensive, so the deadline is extended only if it would advance by at least a
+// quarter of Wait. In the worst case, a client therefore has only three quarters of Wait for the next Step bytes.
 type Limits struct {
 	Step  int
 	Wait  time.Duration

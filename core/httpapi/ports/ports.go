@@ -29,15 +29,17 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = lean.DefaultIdleTimeout
 
-	// keepUsed is how long after a response a connection is not closed in favour of another. The client may be about to
-	// reuse it, and many clients do not retry a request that they sent on a connection that had just been closed.
+	// keepUsed protects a connection for this long after a response. During that time, a port at its connection limit
+	// does not close it to make room for a new one. The client may be about to reuse the connection, and many clients
+	// do not retry a request that fails because the connection has just been closed.
 	keepUsed = 250 * time.Millisecond
 
 	// adminConnections is the connection limit of the admin port. The port for health checks has the same limit.
 	adminConnections = 32
 
-	// ReservedDescriptors is how many file descriptors the three ports need in addition to the public port's connection
-	// limit.
+	// ReservedDescriptors is the number of file descriptors to reserve on top of the public port's connection limit. It
+	// covers the connections of the admin and health ports, and the few connections that each of the three ports keeps
+	// open above its limit.
 	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused
 )
 

@@ -14,7 +14,8 @@ type State struct {
 	Log *slog.Logger
 	// Unserved says why a server that has started cannot serve now, or returns "".
 	Unserved func() string
-	// Degraded returns a problem that /readyz mentions without failing, or nil.
+	// Degraded returns a problem that does not keep the server from serving, or nil if there is none. /readyz mentions
+	// the problem in its response, but still reports the server as ready.
 	Degraded func() error
 	// RolloutBlocked says why a rolling update must not proceed from this server to the next, or returns "".
 	RolloutBlocked func() string

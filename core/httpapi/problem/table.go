@@ -14,7 +14,7 @@ type Rule struct {
 	Code   string
 }
 
-// On returns the rule for err.
+// On creates a rule that maps err to the given status and code.
 func On(err error, status int, code string) Rule { return Rule{err, status, code} }
 
 // Otherwise returns a rule that matches every error. Its Err is nil. It belongs at the end of a Table.

@@ -19,7 +19,7 @@ import (
 	"strings"
 )
 
-// Trusted are the networks of proxies.
+// Trusted lists the networks of the proxies that the operator trusts.
 type Trusted []netip.Prefix
 
 // Parse parses a comma-separated list of networks or addresses. An empty text trusts no proxy.

@@ -1,7 +1,8 @@
-// Package sse encodes stream bytes as Server-Sent Events (PROTOCOL.md 5.8): data lines for
-// each kind of stream, and the control event. It also finds where UTF-8 text may be cut. No
-// bytes of a stream can end an event or begin another one. The package does not know
-// connections or time.
+// Package sse encodes stream bytes as Server-Sent Events (PROTOCOL.md 5.8). It writes the data events for each kind of
+// stream, and the control events. It also finds the places where UTF-8 text can be split safely.
+//
+// The encoding prevents injection: whatever bytes a stream contains, they cannot end an event or begin another one. The
+// package does not deal with connections or timing.
 package sse
 
 import (
@@ -197,17 +198,20 @@ const (
 	First = "retry:1000\n"
 	// Last is sent when the server ends a connection on purpose. It shortens the reconnect delay.
 	Last = "retry:100\n"
-	// Later is a complete response that makes an EventSource reconnect.
+	// Later is an SSE block that only sets the reconnect delay. A response with no other content makes an EventSource
+	// try again in one second.
 	Later = First + "\n"
 )
 
-// stillOpen is a suffix for SSE event ids. It means that the client has not been told that the stream is closed at the
+// stillOpen is a suffix for SSE event ids. It means that, as far as the client knows, the stream is still open at the
 // id's offset.
 const stillOpen = ":open"
 
 // AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no event. The id is the
-// given offset followed by ":open". If an EventSource reconnects with this id, that suffix tells the server that the
-// client has not seen the stream close.
+// given offset followed by ":open".
+//
+// The suffix matters if the stream is later closed at that offset, and the client reconnects with this id. It tells the
+// server that the client must still be told of the closure. Without it, the server would just respond with 204.
 func AppendOpenID(dst []byte, next stream.Offset) []byte {
 	return appendID(dst, next, stillOpen+"\n\n")
 }

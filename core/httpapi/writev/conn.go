@@ -131,11 +131,13 @@ func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
 	return nil
 }
 
-// Write implements net.Conn. Normally it writes p at once. While Conn.Send is running, Write only adds p to a list that
-// Send writes at its end. In that case the caller of Write is net/http, and p is one of two things:
-//   - the end of a slice that the handler passed to Send. That slice stays valid until Send returns, so Write need not
-//     copy it;
-//   - one of net/http's own buffers. net/http will reuse the buffer, so Write copies it.
+// Write implements net.Conn. Normally it writes p at once.
+//
+// While Conn.Send is running, Write only queues p, and Send writes the whole queue before it returns. The caller of
+// Write is then net/http, and p is one of two things:
+//   - A slice that the handler passed to Send, or a suffix of it. It stays valid until Send returns, so Write need not
+//     copy it.
+//   - One of net/http's own buffers. net/http will reuse the buffer, so Write copies it.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
 	case !c.buffering:

@@ -6,7 +6,8 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// Large is the size, in bytes, at and above which a write might not fit into the socket's send buffer.
+// Large is the size, in bytes, from which a write might not fit into the socket's send buffer. The kernel may then
+// accept only a part of it, so WriteWhole prepares for a partial write before it starts.
 const Large = 64 << 10
 
 // WriteWhole writes p so that the client cannot mistake a part of it for the whole. p is a unit such as an SSE event.

@@ -74,9 +74,9 @@ func (e *Elections) Run(ctx context.Context) {
 			e.Suspect(ctx, "", e.Timeout)
 		case <-e.silent.Kicked():
 			for id := range e.silent.Take() {
-				// One group has had no message from this leader for Timeout. The leader's other groups send their
-				// heartbeats at different moments, so their last heartbeat may be up to Contact more recent. To include
-				// those groups, require a silence of only Timeout-Contact.
+				// This leader has been silent in one group for the whole election timeout. Its other groups send their
+				// heartbeats at different moments, so they may have heard from it up to one heartbeat interval
+				// (e.Contact) later. Subtract that interval, so that those groups get a new leader too.
 				e.Suspect(ctx, id, e.Timeout-e.Contact)
 			}
 		case <-ctx.Done():
@@ -85,9 +85,9 @@ func (e *Elections) Run(ctx context.Context) {
 	}
 }
 
-// Silent reports that one group has not heard from the given leader for Timeout. Run then replaces that node in all
-// groups that it leads, without waiting for each group's randomized Raft timer, which can take up to three times as
-// long. Silent never blocks.
+// Silent is called when one group has not heard from the given leader for the election timeout (Options.Timeout). Run
+// then replaces that node in all groups that it leads. This is faster than waiting for each group's randomized Raft
+// timer, which can take up to three times the timeout. Silent never blocks.
 func (e *Elections) Silent(leader string) { e.silent.Mark(leader) }
 
 // Ended elects new leaders for the groups of a member whose process has exited.
@@ -106,9 +106,10 @@ func (e *Elections) Suspect(ctx context.Context, id string, silence time.Duratio
 	f.Elect(ctx, e.Self, e.agreed(ctx, f))
 }
 
-// Failure is the reason for a failover election. Leader is the id of the failed leader, or "" to select only the groups
-// without a known leader. Silence is how long a replica must have had no message from the failed leader before it
-// campaigns to replace that leader.
+// Failure is the reason for a failover election.
+//
+// Leader is the id of the failed leader. If it is "", only groups without a known leader hold an election. Silence is
+// how long a replica must have had no message from the failed leader before it campaigns.
 type Failure struct {
 	Leader  string
 	Silence time.Duration
@@ -163,10 +164,11 @@ type candidate struct {
 	turn, survivors int // this node's place in the campaign order, and the number of surviving voters
 }
 
-// candidates selects the groups in which this node should campaign: it is a voter, and the group needs a new leader.
+// candidates selects the groups in which this node should campaign: those that need a new leader, and in which this
+// node is a voter.
 //
-// The surviving voters of a group campaign one after the other, each in its own turn. The result "turns" is how many
-// turns it takes until every voter has had one, which is the largest number of surviving voters in a selected group.
+// It also returns the number of turns that Elect needs. Each surviving voter of a group gets one turn to campaign, so
+// this is the largest number of surviving voters in any selected group.
 func (f Failure) candidates(self string, groups []Replica) (list []candidate, turns int) {
 	for _, r := range groups {
 		if !f.affects(r) {

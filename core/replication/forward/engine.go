@@ -106,13 +106,14 @@ func mayRepeat(c *stream.Command, err error) bool {
 	return false
 }
 
-// retryOutcome checks the result of a command that was resent because the outcome of its first attempt was unknown. If
-// the state machine refused the retry, retryOutcome returns group.ErrUnknownOutcome, because the first attempt may
-// still have succeeded. That attempt may be in flight even now, or may have been executed before the change to the
-// stream that caused the refusal.
+// retryOutcome checks the result of a command that was resent because the outcome of its first attempt was unknown.
 //
-// For a refusal with stream.ErrMoved, retryOutcome returns nil. The command is then sent to the stream's new group, and
-// that group detects whether it is a duplicate.
+// If the state machine refused the retry, retryOutcome returns group.ErrUnknownOutcome, because the refusal does not
+// prove that the first attempt failed. That attempt may still be in flight. Or it may have succeeded, and the stream
+// changed afterwards in a way that made the retry fail.
+//
+// The exception is a refusal with stream.ErrMoved, for which retryOutcome returns nil. The command is then sent to the
+// stream's new group, and that group detects whether it is a duplicate.
 func retryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
@@ -163,12 +164,12 @@ type sender struct {
 	left    func() bool  // set by Leave; may be nil
 }
 
-// Leave sets a function that reports whether the node has stopped using this sender for the group, for example because
-// it dropped its replica and now uses a Remote. Once the function returns true, waiting requests fail with
-// group.ErrShutdown. Call Leave before the first request.
+// Leave registers a callback that reports whether this sender is obsolete. A sender becomes obsolete when, for example,
+// the node drops its replica and reaches the group through a Remote instead. Once the callback returns true, waiting
+// requests fail with group.ErrShutdown. Call Leave before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
-// checkRoute returns errLeft if the node has stopped using this sender for the group (see Leave).
+// checkRoute returns errLeft if this sender is obsolete (see Leave).
 func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
@@ -233,11 +234,11 @@ type callWatch struct {
 }
 
 const (
-	// callTimeout limits a read-index call. Waiting longer is pointless. A Raft leader steps down once it has been out
-	// of contact with a majority for its lease timeout, which is typically shorter than this.
+	// callTimeout limits a read-index call. A leader that cannot reach a majority steps down after its Raft lease
+	// timeout, which is typically shorter than this. So waiting longer for its response is pointless.
 	callTimeout = 2 * time.Second
-	// hedgeDelay is the time after which the response to a read-index call counts as late. Verify then asks the other
-	// voters too.
+	// hedgeDelay is the time after which the response to a read-index call counts as late. A leader that confirms its
+	// term (ReadIndex.Verify) first asks only as many voters as it needs. If one is late, it asks all voters.
 	hedgeDelay = 20 * time.Millisecond
 )
 
@@ -295,7 +296,7 @@ func (b *requestQueue) onTimer() {
 	}
 }
 
-// markLate marks the batch as late, and wakes its readers.
+// markLate records that the batch's response is overdue (see hedgeDelay), and wakes the reads that wait for it.
 func (c *batch) markLate() {
 	if !c.late {
 		c.late = true

@@ -100,7 +100,8 @@ func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Durat
 	return heard, nil
 }
 
-// Hear answers rpc.Hear. It does not block.
+// Hear answers rpc.Hear, the call that the function Hears makes. For each group, it reports whether this node is the
+// leader or has heard from the leader within the requested duration. It does not block.
 func (s *Server) Hear(payload []byte) ([]byte, error) {
 	if len(payload) < 4 || len(payload)%4 != 0 {
 		return nil, errWire

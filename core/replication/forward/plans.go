@@ -95,7 +95,7 @@ const (
 	planBytes = 1 << 20
 	// maxQueries limits the number of queries in a call.
 	maxQueries = 1 << 10
-	// planYields is the maximum number of times that a sender yields to let more queries join its batch.
+	// planYields limits how often planQueue.gather calls runtime.Gosched to let more queries join a batch.
 	planYields = 16
 )
 
@@ -240,8 +240,9 @@ func (q *planQueue) size(b *planBatch) int {
 	return b.joined
 }
 
-// sendNext sends the batch that was queued behind the batch b, if there is one. Only the batch in q.active holds back
-// later batches, so sendNext does nothing if b is not that batch.
+// sendNext starts sending the batch that waits for b, if there is one. It is called when b's call returns, and also
+// when that call has taken planOverlapDelay. Only the first of these has an effect, because b is no longer q.active
+// afterwards.
 func (q *planQueue) sendNext(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -35,8 +35,8 @@ type Local interface {
 	LeaderReplaced(id string) <-chan struct{}
 	// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
 	Hears(within time.Duration) bool
-	// TryReadIndex is the non-blocking form of ReadIndex. ok is false unless this node leads and forms a majority
-	// together with the given voter.
+	// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node leads and need not ask any
+	// other node to confirm that. This is so if this node and the requesting voter already make up a majority.
 	TryReadIndex(voter string, term uint64) (p group.Position, ok bool)
 	// ReadIndex serves a follower's read-index request. The parameters voter and term are the follower's id and its
 	// current term. The returned position covers everything committed before the follower sent the request. ReadIndex
@@ -84,8 +84,8 @@ type Node interface {
 	// ReleaseHere returns a nil error if the given node may drop its replica of a group that this node leads. It also
 	// returns the group's commit position.
 	ReleaseHere(ctx context.Context, group uint32, node string) (group.Position, error)
-	// AgreeToVote returns nil if this node has a replica of the group that is ready to vote and is not being
-	// dropped.
+	// AgreeToVote returns nil if the leader may promote this node to a voter of the group. For that, this node must
+	// have a replica that is ready to vote and is not being dropped.
 	AgreeToVote(group uint32) error
 	// Clock returns this node's time in Unix milliseconds.
 	Clock() int64

@@ -40,9 +40,9 @@ type Query struct {
 	// Touched requests that the stream's metadata includes the time of the stream's last use (Info.Touched). It applies
 	// to queries for only the metadata. A node that runs release 0.3 ignores this field.
 	Touched bool
-	// Since is the time at which the reader began to wait, or zero (see store.ReadRequest). If an identical query was
-	// sent after that time, its response is recent enough for this reader, and may be reused. Since is not sent to the
-	// other node.
+	// Since allows the query to reuse a response. It is the time at which the client's read began to wait (see
+	// store.ReadRequest). The response to an identical query that was sent after that time is recent enough. The zero
+	// value disables this reuse. Since is not sent to the other node.
 	Since time.Time
 }
 

@@ -28,9 +28,9 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	}
 }
 
-// historyTimeout is how long Current waits for an unresponsive leader. It keeps catch-up reads available during a
-// leader failure. After this time, a read of data before the stream's tail tries the local replica, even though the
-// replica may be behind. Such reads never wait for an election.
+// historyTimeout is how long Current waits for an unresponsive leader. The limit keeps catch-up reads available during
+// a leader failure. When Current gives up, a read of data before the stream's tail falls back to the local replica,
+// even though the replica may be behind. Such reads never wait for an election.
 //
 // The time is not measured for each read, but from the first call that the leader left unanswered. So once the leader
 // has been unresponsive for this long, further reads do not wait at all.

@@ -15,9 +15,10 @@ import (
 	"ursula/core/replication/group"
 )
 
-// ReadIndex sends read-index requests to other nodes. A request serves two purposes. A leader uses it to confirm that
-// the other node knows of no later term. A follower uses it to get the leader's read index, and then waits until its
-// replica has applied that index.
+// ReadIndex sends read-index requests to other nodes. Leaders and followers send the same request, for different
+// purposes:
+//   - A leader sends it to another voter, to confirm that the voter knows of no later term.
+//   - A follower sends it to the leader, to get the read index. It then waits until its replica has applied that index.
 //
 // All reads that wait for the same node share its next call, with one request for each group. Methods may be called
 // concurrently.
@@ -36,8 +37,9 @@ func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
 	return &ReadIndex{node: n, calls: calls, peers: make(map[queueKey]*requestQueue)}
 }
 
-// queueKey identifies a queue of requests to one node. If the vote field is true, it is the separate queue that leaders
-// use in groups with more than three voters (see verifyQueue).
+// queueKey identifies a queue of requests to one node. There are up to two queues per node. The ordinary queue has vote
+// set to false. The other queue carries only the requests by which this node confirms its leadership of groups with
+// more than three voters (see verifyQueue).
 type queueKey struct {
 	peer string
 	vote bool
@@ -201,8 +203,8 @@ type batch struct {
 	late       bool          // doneOrLate was closed because the call is late
 	done       chan struct{} // closed when the call is done, and the fields below are final
 	// terms holds the term that was sent with each group's request, which is this node's current term in that group.
-	// The peer takes that term as proof that this node has not voted in a later one. So the terms are read only when
-	// the call begins. A term that was read when a request joined the batch could be outdated by then.
+	// The peer takes it as proof that this node has not voted in a later term. That proof must be newer than every read
+	// in the batch, so the terms are read when the call begins, and not when a request joins the batch.
 	terms  []uint64
 	answer []byte // nil if the call failed
 }

@@ -61,8 +61,8 @@ func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 }
 
 // Plan sends a query to the group's leader, and returns the response. If q.ID is 0, the query is about the stream's
-// current incarnation, and the response is linearizable. Any other ID continues a read of that incarnation, and the
-// response need not be linearizable.
+// current incarnation, and the response is linearizable. Otherwise, the query continues an earlier read of the
+// incarnation q.ID, and the response need not be linearizable.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
@@ -102,7 +102,8 @@ func unanswered(err error) bool {
 // returns true, normally after a pause. It skips the pause if the node rejected the request because another node has
 // taken over as the leader.
 //
-// The retryTimeout starts before the first attempt, because even that attempt may wait a long time for an election.
+// askLeader stops retrying after retryTimeout. The first attempt counts towards that time, because even that attempt
+// may wait a long time for an election.
 func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {

@@ -29,7 +29,7 @@ func NewServer(n Node) *Server { return &Server{node: n} }
 // is better than failing at once, because the requesting node knows no other leader that it could try.
 const electionTimeout = 2 * time.Second
 
-// Propose answers rpc.Propose. The decoded command shares payload's memory, so the caller must not reuse it.
+// Propose answers rpc.Propose. The caller must not reuse payload, because the decoded command points into it.
 func (s *Server) Propose(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil {

@@ -26,8 +26,10 @@ func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head 
 }
 
 // tracedQuery inserts the trace context into an encoded query, after the group id. If the request is not traced, it
-// returns the query unchanged. Plans lets queries share a response only if their bytes are identical, so a traced query
-// never shares one.
+// returns the query unchanged.
+//
+// Queries with identical bytes can share one response (see Plans). The trace context makes a query's bytes unique, so a
+// traced query always gets its own response.
 func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) ([]byte, trace.Span) {
 	call := s.span(ctx, leader, rpc.Plan)
 	if call == nil {

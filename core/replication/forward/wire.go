@@ -75,14 +75,14 @@ func cutParts(payload []byte) (parts [][]byte, err error) {
 	return parts, nil
 }
 
-// wireErrors lists the errors that errors.Is still recognizes after they were sent to another node. The first byte of a
-// response is the error's index in this list, or 0 for none (docs/internals/formats/forward.md).
+// wireErrors lists the errors that errors.Is still recognizes after they were sent to another node. Such an error is
+// sent as its index in this list, in the first byte of the response (docs/internals/formats/forward.md).
 //
 // The order matters, because an error that matches several list items is sent as the first of them. ErrUnknownOutcome
 // comes first, so that a command that may have taken effect never looks safe to resend.
 //
-// Any error that is not listed counts as a refusal of the command. It is sent inside the stream.Result, with the error
-// codes of core/stream.
+// If the first byte is 0, a stream.Result follows. An error that is not listed here is sent in Result.Err, with the
+// error codes of core/stream, as if the state machine had refused the command.
 func wireErrors() []error {
 	return []error{
 		nil, group.ErrUnknownOutcome, group.ErrNoLeader, group.ErrOverloaded, group.ErrNoSpace, group.ErrShutdown,

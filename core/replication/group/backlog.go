@@ -25,9 +25,10 @@ type StorePosition struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// period summarizes consecutive changes in one record, which bounds the size of a Backlog. The price is precision: if a
-// checkpoint covers only part of a period, the whole period stays in the backlog. The backlog then overestimates the
-// age of its oldest change, by at most the length of the period.
+// period is a run of consecutive changes. A Backlog stores periods instead of single changes, to bound its size.
+//
+// That costs precision. If a checkpoint covers only part of a period, the whole period stays in the backlog. The
+// backlog then overestimates the age of its oldest change, by at most the length of the period.
 type period struct {
 	began int64  // time of the first change
 	last  uint64 // log index of the last change
@@ -38,13 +39,15 @@ const (
 	maxPeriods   = 512  // at this count, adjacent periods are merged
 )
 
-// LineageKey is the key of the metadata entry in which a group records its lineage. A restore from the object store
-// must drop this entry, because the restored group starts a new log, to which the old lineage does not apply. That is
-// why the key begins with "cluster/": in every release, a restore drops the entries with that prefix.
+// LineageKey is the key of the metadata entry in which a group records its lineage.
+//
+// A restore from the object store must drop this entry, because the restored group starts a new log, to which the old
+// lineage does not apply. The prefix "cluster/" ensures that: all releases of the server drop the entries with that
+// prefix when they restore a group.
 const LineageKey = "cluster/lineage"
 
-// changesState reports whether a command made a change that calls for a new checkpoint. It returns false for a refused
-// command, and for a command that only updates the group's lineage.
+// changesState reports whether a command made a change that calls for a new checkpoint. A refused command did not.
+// Neither did a command that only updates the group's lineage, because a restore drops the lineage anyway.
 func changesState(c *stream.Command, r *stream.Result) bool {
 	if r.Err != nil || !c.Op.NeedsCheckpoint() {
 		return false
@@ -81,8 +84,8 @@ func (b *Backlog) beginCheckpoint() {
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that a checkpoint is now in the object store. It is the checkpoint that the last call of
-// Replica.Cut began. index is the log index recorded in the checkpoint's root object.
+// Checkpointed records that the checkpoint begun by the last call of Replica.Cut is now in the object store. index is
+// the log index recorded in the checkpoint's root object.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,8 +93,8 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
-// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If so, the
-// object store is known to have one.
+// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If it has,
+// the object store must contain a checkpoint of the group.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,8 +111,9 @@ func (b *Backlog) Checkpoint() uint64 {
 // Learn tells the backlog how much of the group is checkpointed. The position s comes from the leader, or was saved by
 // this node before a restart.
 //
-// s.Oldest is the time of the oldest change that is not checkpointed yet. The backlog may have no record of that
-// change, because it records only the changes that this replica applied, and not those that arrived in a Raft snapshot.
+// Learn also keeps s.Oldest, the time of the oldest change that is not checkpointed yet, because the backlog may not
+// know that change. It records only the changes that this replica applied, and not those that arrived in a Raft
+// snapshot.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -139,12 +143,13 @@ func (r *Replica) Backlog() *Backlog { return &r.backlog }
 // Stored returns how much of the group is checkpointed, as far as this replica knows. The result includes the time of
 // the oldest change that is not checkpointed yet.
 //
-// That time normally comes from the backlog. But the backlog records only changes that this replica applied, and misses
-// data that came from a Raft snapshot or a split. So if no checkpoint is known and the backlog is empty, Stored checks
-// whether the state has unflushed bytes. If it has, Stored uses the time of the last command.
-//
-// Once a checkpoint is known, unflushed bytes do not prove that the checkpoint lacks anything, and Stored ignores them.
-// The reason is that the checkpoint taken at shutdown stores bytes without marking them as flushed.
+// That time normally comes from the backlog. But an empty backlog does not prove that everything is checkpointed,
+// because the backlog misses data that came from a Raft snapshot or a split. So if the backlog is empty, there are two
+// cases:
+//   - No checkpoint is known. Any unflushed bytes then count as not checkpointed, and Stored reports the time of the
+//     last command for them.
+//   - A checkpoint is known. Stored then ignores unflushed bytes, because the checkpoint may contain them: a checkpoint
+//     taken at shutdown stores bytes without marking them as flushed.
 func (r *Replica) Stored() StorePosition {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

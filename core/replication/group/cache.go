@@ -20,8 +20,8 @@ type Cache struct {
 	wake            chan struct{}
 }
 
-// gauge tracks one measure of a Cache: the number of stream entries, or the extra bytes that large entries take. It
-// keeps separate counts for two kinds of entries:
+// gauge tracks one of the two quantities that a Cache limits: the number of stream entries, or the extra bytes that
+// large entries take. It keeps separate counts for two kinds of entries:
 //   - Idle entries can be spilled to the stream index.
 //   - Pinned entries must stay in memory, for example because their streams have unflushed bytes.
 type gauge struct {
@@ -88,7 +88,8 @@ func (c *Cache) Woken() <-chan struct{} { return c.wake }
 // Wake signals the Woken channel. It does not block.
 func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
-// Rest records the cache's current size, from which Woken measures growth. Call it before waiting on Woken.
+// Rest records the cache's current size as a baseline. The Woken channel is signaled when the cache has grown enough
+// beyond that baseline. Call Rest before waiting on the channel.
 func (c *Cache) Rest() {
 	c.entries.resetAlarm()
 	c.excess.resetAlarm()

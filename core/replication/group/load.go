@@ -42,7 +42,8 @@ func (v *cachedSize) bytes(m *stream.Machine, now time.Time) int64 {
 	return v.sum
 }
 
-// hour is the time constant of rate, in milliseconds: an event's weight decays to 1/e in this time.
+// hour is one hour in milliseconds. It sets how fast a rate forgets old events: after this time, an event's weight has
+// decayed to 1/e.
 const hour = 60 * 60 * 1000.0
 
 // rate is an exponentially weighted average of events per second. It uses the timestamps in the log entries, so that

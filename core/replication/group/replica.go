@@ -109,7 +109,7 @@ func publish(counter *atomic.Int64, n int) {
 }
 
 // Maintain calls the given function with the state machine, under the write lock. Use it for local changes that do not
-// go through the log, such as those that stream.Machine.Due and Evict make. The function must not block, and must not
+// go through the log, for example to call the machine's Due or Evict method. The function must not block, and must not
 // use the machine after returning.
 func (r *Replica) Maintain(change func(*stream.Machine)) {
 	r.mu.Lock()
@@ -186,8 +186,9 @@ func (r *Replica) Freeze() *stream.Snapshot {
 	return r.machine.Freeze()
 }
 
-// Cut begins a checkpoint, and returns an immutable view of the replicated state to write it from. base identifies the
-// previous checkpoint. The view has the streams that changed since then (see stream.Machine.Cut).
+// Cut begins a checkpoint. It returns an immutable view of the replicated state, from which the caller writes the
+// checkpoint. base identifies the previous checkpoint. Normally, the view lists only the streams that have changed
+// since that one (see stream.Machine.Cut).
 func (r *Replica) Cut(base stream.Base) *stream.Cut {
 	r.mu.Lock()
 	defer r.mu.Unlock()

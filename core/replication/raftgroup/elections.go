@@ -31,9 +31,10 @@ func (c *Elections) record(state raft.RaftState) {
 // Elections returns the current counts. It may be called at any time.
 func (e *Engine) Elections() Elections { return stats.Snapshot(e.options.Elections) }
 
-// Compete speeds up an election in which only two voters survive. If the other voter campaigns with a log that is
-// behind this node's, it cannot win, because this node refuses its vote. After a call of Compete, this node reacts to
-// such a vote request by campaigning at once. Call the returned function to turn that off.
+// Compete speeds up an election in which only two voters survive. If the other voter's log is behind this node's, this
+// node refuses to vote for it, so only this node can win. There is then no point in waiting for the other voter's
+// campaign to time out. After a call of Compete, this node therefore campaigns as soon as it gets a vote request from
+// such a voter. Call the returned function to turn that off.
 func (e *Engine) Compete() (end func()) {
 	e.competing.Add(1)
 	e.counterCampaign(e.raft.CurrentTerm()) // the vote request may have arrived before this call
@@ -74,7 +75,7 @@ func (e *Engine) counterCampaign(term uint64) {
 func (e *Engine) candidateIsBehind(r *raft.RequestVoteRequest) bool {
 	var last raft.Log
 	if err := e.options.Logs.GetLog(e.raft.LastIndex(), &last); err != nil {
-		return false // the last entry is only in a snapshot; this node waits for its turn to campaign
+		return false // the last entry is only in a snapshot; skip the comparison, and do not campaign early
 	}
 	return r.LastLogTerm < last.Term || r.LastLogTerm == last.Term && r.LastLogIndex < last.Index
 }
@@ -96,16 +97,16 @@ type atomicStore interface {
 //
 //   - Raft stores a vote's term and its candidate in two calls. voteStore writes them together, because the new term
 //     with the previous candidate would be a vote for a node whose log was never compared.
-//   - If a candidate repeats its request, Raft grants the stored vote again without comparing logs. voteStore compares
-//     them, because a crash in an earlier release may have left a new term with the previous candidate on disk, and
-//     that looks like a valid vote.
+//   - Earlier releases did not write the two together, so a crash may have left such a false vote on disk. If its
+//     candidate then asked for a vote, Raft would repeat the stored vote without comparing logs. voteStore compares the
+//     logs in that case too (see Get).
 //   - A replica that has dropped acknowledged entries votes only for candidates that have them (Engine.mayVote).
-//   - The stored term never decreases, and no vote is granted for an earlier term. Raft handles heartbeats outside
-//     its main loop, so a heartbeat that races with the start of a campaign could overwrite the new term with the
-//     leader's.
+//   - Raft handles heartbeats outside its main loop. If a heartbeat races with the start of a campaign, Raft could
+//     overwrite the campaign's term with the leader's earlier one. voteStore never lowers the stored term, and allows
+//     no vote for an earlier term.
 //   - Raft panics if it cannot store a term, so voteStore hides that error. Until the term is stored, the replica sends
-//     no response and no vote request, and accepts no entry or snapshot from a leader (requireTerm). No other node can
-//     therefore depend on the term, and if this node crashes before storing it, it is as if it had never seen the term.
+//     no response and no vote request, and accepts no entry or snapshot from a leader (requireTerm). So no other node
+//     can depend on the term, and it is safe to forget the term in a crash.
 //
 // Raft stores a vote before it grants it, and does not grant it if the write fails.
 type voteStore struct {
@@ -156,8 +157,8 @@ func (s *voteStore) requireTerm() error {
 	return s.storeTerm(0)
 }
 
-// termLog is a log store that rejects changes from a leader while Raft's current term is not on disk. That happens
-// after a failed write of the term, for example on a full disk (see voteStore).
+// termLog is a log store that refuses to append or truncate entries while Raft's current term is not on disk. The term
+// is missing from the disk after a failed write, for example on a full disk (see voteStore).
 type termLog struct {
 	monotonicLog
 	votes     *voteStore
@@ -250,9 +251,9 @@ func (s *voteStore) Get(key []byte) ([]byte, error) {
 	return value, nil
 }
 
-// mayRepeat reports whether the vote that is stored for the given term may be granted again. The vote request that Raft
-// is handling (Engine.candidate) must meet three conditions:
-//   - It is for that term.
+// mayRepeat reports whether the vote that is stored for the given term may be granted again, in answer to the vote
+// request that Raft is handling (Engine.candidate). All of these must hold:
+//   - The request is for that term.
 //   - Engine.mayVote allows the vote.
 //   - The candidate's log is at least as up to date as this node's.
 func (s *voteStore) mayRepeat(term uint64) bool {

@@ -103,8 +103,8 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 // reserve reserves journal space for a command, and fails if the disk is full.
 //
 // Commands that help to free space need no reservation, so they still work on a full disk. They use space that the
-// journal sets aside for them. A command that renews a stream's TTL after a read does need a reservation. Any number of
-// reads may arrive while the disk is full, and their renewals could use up the space that is set aside.
+// journal sets aside for them. That space is limited, so commands that clients can cause in any number must not use it.
+// This is why even the TTL renewal after a read (stream.OpTouch) needs a reservation.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -191,8 +191,8 @@ func (e *Engine) compactMemoryLog(log *memoryLog) {
 	}
 }
 
-// waitingTransport is a transport that does not fail a leader's request to an unreachable follower, but blocks until
-// the follower is reachable again. Its methods let the engine avoid or end that wait.
+// waitingTransport is a transport in which a leader's request to an unreachable follower blocks until the follower is
+// reachable again, instead of failing. The engine calls Reaches to avoid such a wait, and Quit to end it.
 type waitingTransport interface {
 	Reaches(node string) bool
 	Quit() // unblocks waiting requests, and fails all further requests of a leader
@@ -201,9 +201,9 @@ type waitingTransport interface {
 // Close implements group.Engine. It waits for proposals and barriers in flight before it shuts Raft down, because
 // Raft's shutdown discards committed entries that are not applied yet, and never answers their proposers.
 //
-// That wait would never end if the followers answered heartbeats but had no disk space for the entry in flight. So
-// after Timers.Lease, Close stops the transport. The leader then loses contact with its followers, steps down, and
-// fails the entry.
+// The entry in flight may never commit: the followers may have no disk space for it, but still answer heartbeats, so
+// that this node stays the leader. To avoid waiting forever, Close stops the transport after Timers.Lease. The leader
+// then loses contact with its followers, steps down, and fails the entry.
 func (e *Engine) Close() (err error) {
 	e.closeOnce.Do(func() {
 		stuck := time.AfterFunc(e.options.Timers.Lease, e.stopTransport)
@@ -385,7 +385,8 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	return nil
 }
 
-// SetTerm stores the current term of a group that is not open, so that its next leader gets a later term.
+// SetTerm stores the given term as the current term of a group that is not open. When the group is opened, its next
+// election is for a term after the given one.
 func SetTerm(stable raft.StableStore, term uint64) error {
 	return stable.SetUint64([]byte(termKey), term)
 }

@@ -27,9 +27,9 @@ const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
 
-// meta returns Raft's snapshot metadata for the child's initial state. The snapshot ends at the parent's log entry for
-// the split. Raft also needs the index of the entry that set the child's voters, so meta gives the split's index for
-// that too.
+// meta returns Raft's snapshot metadata for the child's initial state. It uses the index of the split's entry in the
+// parent's log twice: as the snapshot's last index, and as the index of the configuration that names the child's
+// voters.
 func (s *childSnapshots) meta() *raft.SnapshotMeta {
 	h := s.half
 	m := &raft.SnapshotMeta{
@@ -51,9 +51,9 @@ func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 }
 
 // Open implements raft.SnapshotStore. The snapshot firstID stands for the child's initial state, which is not on disk
-// yet. Open returns that snapshot's metadata, and a reader that always fails. This node's state machine never uses the
-// reader, because it gets the state directly from memory. A follower that needs the snapshot has to wait until it is on
-// disk.
+// yet. It has no content to read, so Open returns its metadata with a reader that always fails. That does not affect
+// this node's state machine, which gets the state directly from memory. A follower that needs the snapshot has to wait
+// until it is on disk.
 func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
@@ -81,8 +81,9 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 // loadChildState prepares the child of a split to start from its initial state, which is in Options.Half. It returns
 // that state, for Raft to restore. It returns nil if the group must not start from that state (see childStateOutdated).
 //
-// In either case, it replaces the engine's Options.Half with a copy that describes the split but has no streams. The
-// original refers to index tables, which could never be deleted if the engine kept it.
+// The state in Options.Half refers to index tables, which could never be deleted if the engine kept it. So whatever
+// loadChildState returns, it replaces the engine's Options.Half with a copy that describes the split but has no
+// streams.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -113,8 +114,9 @@ func (e *Engine) loadChildState() (*decoder, error) {
 //   - This node has a snapshot of the group.
 //   - This node has dropped an earlier replica of the group.
 //
-// The last case can occur because the parent group may report its split again after a restart. If nodes that have since
-// left the child started it again from its initial state, they could elect a leader among themselves.
+// The last case can occur because the parent group may call Options.Split again after a restart, even if this node has
+// left the child since. The node must not recreate its replica then. If several former voters of the child did so, they
+// could elect a second leader among themselves.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
@@ -129,9 +131,9 @@ func (o *Options) childStateOutdated() (bool, error) {
 // firstKey is a key in the stable store of a group that was created by a split. Its value is the index of the split's
 // entry in the parent's log, which is where the child's log starts.
 //
-// LogEnd needs this value until the child stores its first snapshot. Until then, the child's log and snapshots may both
-// be empty, although this node already acknowledges the index to the child's leader. If LogEnd reported less than the
-// node has acknowledged, that would look like a disk rollback.
+// The function LogEnd needs this value until the child stores its first snapshot. Until then, the child may have
+// neither log entries nor a snapshot on disk. Yet this node already tells the child's leader that its log reaches the
+// split's index. If LogEnd reported a lower index after a restart, that would look like a disk rollback.
 const firstKey = "First"
 
 // raiseTerm raises the stored term to the given one if it is lower, so that the next leader is elected in a later term.
@@ -177,9 +179,10 @@ func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 	}
 }
 
-// Stored reports whether this node could restart the group from the group's own stores. It is false for the child of a
-// split until the child has stored its first snapshot, because a restart would need the parent's state. It is also
-// false for an empty replica.
+// Stored reports whether this node could restart the group from the group's own stores. It is false in two cases:
+//   - The group is the child of a split, and has not stored its first snapshot. A restart would need the parent's
+//     state.
+//   - The replica is empty: it has no log entry and no snapshot to restart from.
 func (e *Engine) Stored() bool { return e.stored.Load() && e.raft.LastIndex() > 0 }
 
 // LeadFirst tries to make this node the first leader of the child of a split. It waits until a majority of the voters
@@ -203,7 +206,7 @@ func (e *Engine) LeadFirst(ctx context.Context) error {
 	return nil
 }
 
-// reportSplit calls Options.Split if the replica has a new child state.
+// reportSplit calls Options.Split if the replica holds the initial state of a child that has not been reported yet.
 func (e *Engine) reportSplit() {
 	half := e.replica.Child()
 	if half == e.lastChild {

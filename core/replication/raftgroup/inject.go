@@ -61,15 +61,16 @@ func (f rpcInjector) campaign(self string) <-chan raft.RPCResponse {
 // rpcInjector.logEnd, to correct the last index that Raft has cached.
 const sentinelIndex = 1<<63 - 1
 
-// logEnd corrects the last index and term that Raft has cached. It sets them to those of the given entry, which is the
-// real end of the log. The cached values are wrong after some failed writes on a full disk, and after
-// Raft.installSnapshot has replaced the log. Only an AppendEntries request can change them, so logEnd injects one.
+// logEnd corrects Raft's cached index and term of the last log entry. The parameter end is the real last entry. The
+// cached values are wrong after some failed writes on a full disk, and after Raft.installSnapshot has replaced the log.
+// Only an AppendEntries request can change them, so logEnd injects one.
 //
-// Raft.appendEntries looks for the first entry of a request that is beyond Raft's last index. It passes that entry and
-// all following ones to the log store (see the library's comment "Process any new entries"). It then caches the last
-// one as the end of the log ("Update the lastLog"). So the injected request has two entries:
-//  1. An entry with sentinelIndex. It is always beyond Raft's last index, and tells tailLog to store nothing.
-//  2. The real last entry, which Raft then caches.
+// The request must update the cache without writing to the log. It relies on two steps of Raft.appendEntries, and has
+// one entry for each:
+//  1. Raft finds the request's first entry that is beyond the cached last index, and passes the entries from there on
+//     to the log store (see the library's comment "Process any new entries"). So the first entry has sentinelIndex,
+//     which is beyond any index. That index also tells tailLog to store nothing.
+//  2. Raft caches the request's last entry as the end of the log ("Update the lastLog"). So the second entry is end.
 //
 // The answer channel receives a value when Raft has handled the request.
 func (f rpcInjector) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {

@@ -42,9 +42,9 @@ func newLeadership(changed func(bool)) *leadership {
 // follow reads Raft's notifications that this node has gained or lost the leadership, and updates l. It runs until the
 // engine is closed.
 //
-// A notification carries no term, and may be handled late. So follow remembers the last term in which this node began
-// to serve. If Raft still leads in that term, the notification must be about an earlier term, and follow ignores it.
-// This way, the node never starts to serve twice in one term.
+// A notification carries no term, and follow may read it late, when this node already serves in a newer term. Acting on
+// it would make the node start to serve twice in one term. So follow remembers the last term in which this node began
+// to serve, and ignores all notifications while Raft still leads in that term.
 func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	var served uint64
 	for {
@@ -80,9 +80,10 @@ func (e *Engine) servingTerm(elected bool) uint64 {
 }
 
 // isCurrentIn reports whether this replica's state includes every committed entry. Call it after a barrier of the given
-// term has been applied. The barrier alone does not prove that, so isCurrentIn rules out two cases:
+// term has been applied. The state is then normally complete, but there are two exceptions, for which isCurrentIn
+// returns false:
 //   - A later term has begun, in which more entries may have been committed.
-//   - The state machine has failed, or is skipping entries. Raft completes a barrier even then.
+//   - The state machine has failed, or is dropping entries (see machine.dropped). Raft completes a barrier even then.
 func (e *Engine) isCurrentIn(term uint64) bool {
 	return e.raft.CurrentTerm() == term && e.leadership.failed.Err() == nil && !e.dropping.Load()
 }
@@ -265,9 +266,9 @@ func (e *Engine) Hears(within time.Duration) bool {
 	return id == e.options.NodeID || id != "" && e.Silence() < within
 }
 
-// followLeader subscribes to Raft's leader changes, state changes and vote requests. It handles them in the
-// observer's filter, which Raft calls synchronously. The filter always returns false, so the observer needs no
-// channel.
+// followLeader registers a raft.Observer for leader changes, state changes and vote requests. It handles these events
+// in the raft.Observer's filter function, because Raft calls the filter synchronously. The filter always returns false,
+// so Raft never sends an event on, and no channel is needed.
 func (e *Engine) followLeader() {
 	e.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch news := o.Data.(type) {

@@ -19,8 +19,9 @@ import (
 // A replica with a stream index uses two snapshot forms. On disk it stores local snapshots, which refer to its index
 // tables. To other nodes it sends portable snapshots, which are self-contained.
 
-// snapshotTables holds a reference to each index table that a stored snapshot refers to, so that the table is not
-// deleted. Closing the engine does not release these references, because the snapshots stay on disk.
+// snapshotTables keeps index tables from being deleted while a stored snapshot needs them. It does so by retaining each
+// such table, which raises the table's reference count. Closing the engine does not release the tables, because the
+// snapshots stay on disk.
 type snapshotTables struct {
 	committing iolock.Mutex // serializes commit, so that if an id is reused, its recorded tables match the file
 
@@ -86,9 +87,9 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 	return err
 }
 
-// Unsaved helps the caller decide when to call Save. It estimates how many stream entries are in index tables that the
-// stored snapshot does not refer to. A restart would have to rebuild those entries from the log. The estimate is 0
-// while the group's feature version does not allow local snapshots.
+// Unsaved helps the caller decide when to call Save. It estimates how many stream entries were written to index tables
+// since the stored snapshot was taken. A restart cannot use those newer tables, and would have to rebuild their entries
+// from the log. The estimate is 0 while the group's feature version does not allow local snapshots.
 //
 // In two cases, Unsaved returns math.MaxInt, so that the caller takes a snapshot:
 //   - The index was repaired since the last Save.

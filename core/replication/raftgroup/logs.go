@@ -106,19 +106,19 @@ func (l *memoryLog) DeleteRange(from, to uint64) error {
 	return l.InmemStore.DeleteRange(from, to)
 }
 
-// newcomerLog is a log store that finds out how far an empty replica must catch up before it may vote normally. The
-// replica may be empty because the node's disk was replaced, and the node may have acknowledged entries on the old
-// disk. If it voted without those entries, it could elect a candidate that lacks them too.
+// newcomerLog is a log store that makes it safe for an empty replica to vote. The replica may be empty because the
+// node's disk was replaced, and the node may have acknowledged entries on the old disk. Without those entries, it could
+// vote for a candidate that lacks them too. So it must vote only for candidates whose log reaches the current leader's
+// last index (see recordLeaderLogEnd).
 //
-// The replica must catch up to the leader's last index. newcomerLog learns that index before the replica receives any
-// entry or snapshot:
+// newcomerLog learns that index before the replica receives any entry:
 //  1. A leader's first request to a new follower names the leader's last entry as the previous entry (see nextIndex in
 //     Raft.startStopReplication).
 //  2. The follower's Raft.appendEntries looks that entry up with GetLog.
 //  3. On an empty replica the lookup fails, and newcomerLog records the index.
 //
-// If the leader starts by sending a snapshot, there is no lookup, and none is needed. The leader does that only when
-// its log no longer has that entry, so the snapshot covers the entry.
+// If the leader starts by sending a snapshot, there is no lookup, and none is needed. The leader does that only if it
+// has compacted away the entry from step 1. The snapshot then includes that entry.
 type newcomerLog struct {
 	*tailLog
 	engine *Engine
@@ -136,9 +136,9 @@ func (l newcomerLog) GetLog(index uint64, entry *raft.Log) error {
 // recordLeaderLogEnd keeps an empty replica from voting for a candidate that lacks entries of the current leader's log.
 // index is the last index of that log. It does nothing unless this replica is empty.
 //
-// It durably stores the current term and the given index as the release position (see Release). This replica then does
-// not vote for a candidate whose log ends earlier. The effect is as if the leader had removed this node from the group
-// and added it again.
+// It reuses the mechanism that protects a node which has dropped its replica (see Release): it durably stores the
+// current term and the given index as the release position. This replica then does not vote for a candidate whose log
+// ends earlier.
 func (e *Engine) recordLeaderLogEnd(index uint64) {
 	last, err := e.options.Logs.LastIndex()
 	if last > 0 {
@@ -176,8 +176,9 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 	return logs
 }
 
-// progressLog is a log store that remembers the term and index of the last stored entry with commands. It records them
-// before the write, and so before the entry can be committed. Engine.Position computes the read index from them.
+// progressLog is a log store that remembers the term and index of the newest entry with commands. Engine.Position uses
+// that entry to compute the read index. progressLog records the entry before it writes it, so the entry is known by the
+// time it is committed.
 //
 // Raft's commit index cannot serve as the read index, because it may refer to an entry without commands. Such an entry
 // never advances the applied index, so a reader could wait for it forever.

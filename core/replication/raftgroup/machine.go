@@ -30,12 +30,14 @@ type machine struct {
 	// because the state is wrong. It also takes no snapshot, because a snapshot would replace the log, and only the log
 	// can still rebuild the right state.
 	broken error
-	// A repair may copy a peer's state that already includes entries which Raft has not delivered here yet. The field
-	// ahead is the applied index of that copied state. The field seen is the index of the last entry with commands that
-	// Raft has delivered. While seen < ahead, delivered entries are skipped, and no snapshot is taken.
+	// To repair a damaged stream index, the machine may copy a peer's state. That state may include entries that Raft
+	// has not yet passed to Apply on this node. The field ahead is the applied index of the copied state. The field
+	// seen is the index of the last entry with commands that Raft has passed to Apply. Until seen reaches ahead, Apply
+	// skips the entries, and the machine takes no snapshot.
 	ahead, seen uint64
-	// While a repair keeps failing, committed entries are dropped instead of applied. dropped is the index of the last
-	// such entry, or 0 if there is none. retry limits the rate of further repair attempts.
+	// While a repair keeps failing, the machine drops committed entries instead of applying them. It recovers only by
+	// getting a state that includes those entries. dropped is the index of the last dropped entry, or 0 if there is
+	// none. retry limits the rate of further repair attempts.
 	dropped uint64
 	retry   backoff.Gate
 }
@@ -129,8 +131,8 @@ func onlyServer(c raft.Configuration, id string) bool {
 	return len(c.Servers) == 1 && c.Servers[0].ID == raft.ServerID(id)
 }
 
-// Restore implements raft.FSM. Raft hides the cause of a failed restore at startup, so Restore saves it in m.broken
-// for Open to report.
+// Restore implements raft.FSM. If a restore fails at startup, Raft returns an error without the cause. So Restore saves
+// the cause in m.broken, and Engine.start adds it to Raft's error.
 func (m *machine) Restore(content io.ReadCloser) error {
 	applied, restored, err := m.received(content)
 	if err != nil {
@@ -296,11 +298,12 @@ type Digest struct {
 	Sum     [sha256.Size]byte
 }
 
-// Digest hashes the state as it is right after the first command whose index is at least minIndex. It waits for that
-// command. So replicas that are given the same future index hash the same state, even while writes continue.
+// Digest waits for the first command whose index is at least minIndex, and hashes the state as it is right after that
+// command. So replicas that are given the same future index hash the same state, even while writes continue. If
+// minIndex is already applied, Digest hashes the current state. It does not block proposals.
 //
-// Digest hashes the current state instead if minIndex is already applied, or if waitCtx ends during the wait. If ctx
-// ends, Digest stops hashing and returns ctx's cause. It does not block proposals.
+// waitCtx limits the wait: if it ends, Digest hashes the current state instead. ctx limits the hashing: if it ends,
+// Digest returns its cause.
 func (e *Engine) Digest(ctx, waitCtx context.Context, minIndex uint64) (Digest, error) {
 	f := e.stateLock.await(waitCtx, minIndex, e.freeze)
 	defer f.Release()
@@ -346,11 +349,11 @@ type indexWaiter struct {
 	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change updates the state while it holds the lock. The parameter "change" does the update: it must advance the state
-// to the given log index, and report whether it succeeded.
+// change calls its first function argument under the lock. That function must advance the state to the given log index,
+// and report whether it succeeded.
 //
-// After a successful update, change wakes the callers of await that wait for that index or an earlier one. Each of them
-// gets a snapshot of the new state.
+// If it succeeded, the callers of await that wait for that index or an earlier one are woken. Each of them gets a
+// snapshot of the new state.
 func (i *stateLock) change(index uint64, change func() bool, freeze func() stateSnapshot) {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -78,12 +78,13 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 // Transfer makes another voter the leader. It fails at once if that voter is unreachable, because Raft would accept no
 // proposals while it waited for the voter.
 //
-// A failed transfer cannot be retried in the same term. It may leave a request queued in Raft's replication to the
-// target node (Raft.leadershipTransfer), and a second transfer would block behind that request. This node could not
-// serve meanwhile, and if its leadership ended first, the transfer would block forever.
+// After a failed transfer, this node must start a new term before it tries the same target again. The failed transfer
+// may have left a request queued in Raft's replication to the target (Raft.leadershipTransfer), and a second transfer
+// would block behind that request. This node could not serve meanwhile, and if its leadership ended first, the transfer
+// would block forever. A new term discards the queued request.
 //
-// So a retry for the same target takes two calls. The first call only starts a new term, which discards the queued
-// request, and returns an error. The second call transfers the leadership.
+// So a retry for the same target takes two calls of Transfer. The first call only starts a new term, and returns an
+// error. The second call transfers the leadership.
 func (e *Engine) Transfer(ctx context.Context, id string) error {
 	if to, ok := e.options.Transport.(waitingTransport); ok && !to.Reaches(id) {
 		return fmt.Errorf("%w: %s", errUnreachable, id)
@@ -197,8 +198,8 @@ func (e *Engine) newestVoters() *voters {
 	return v
 }
 
-// voters describes the voters of a Raft configuration, as Engine.quorum returns them. The engine caches this
-// description, because every linearizable read needs it.
+// voters holds the voters of a Raft configuration other than this node, and how many of them are needed for a majority
+// (see Engine.quorum). The engine caches these values, because every linearizable read needs them.
 type voters struct {
 	servers []raft.Server // the configuration that it was computed from
 	others  []string
@@ -253,12 +254,13 @@ func without(list []string, id string) ([]string, bool) {
 // returns nil if it consents.
 //
 // The consent ensures that a node without a replica never becomes a voter. A node that is dropping its replica does not
-// consent. After consenting, a node can drop its replica only if it is first removed from the group's configuration. So
-// Promote must make sure that the configuration does not change between the consent and the promotion:
-//  1. It adds the learner again. That changes no member, but yields the log index of the newest configuration.
+// consent. A node that has consented can drop its replica only after it is removed from the group's configuration. So
+// the consent stays valid as long as the configuration does not change. Promote ensures that in three steps:
+//  1. It finds out the log index of the newest configuration. To do so, it adds the learner a second time, which writes
+//     a configuration with the same members and returns its index.
 //  2. It asks the node for its consent.
 //  3. It tells Raft to promote the learner only if the configuration still has the index from step 1. Raft checks this
-//     when it handles the request, so the check holds even if that is late, perhaps in another term.
+//     when it handles the request, so the check works even if the request is delayed, perhaps into another term.
 func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Context) error) error {
 	if _, learners := e.servers(); !slices.Contains(learners, id) {
 		return fmt.Errorf("node %s is no learner of the group", id)

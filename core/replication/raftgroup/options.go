@@ -195,10 +195,10 @@ func singleVoterTimers() Timers {
 	}
 }
 
-// heartbeatPerGroup is how much each group of a cluster adds to the heartbeat timeout (see TimersFor). Raft derives the
-// interval between heartbeats from that timeout. So the more groups there are, the less often each group sends
-// heartbeats, and the total rate stays bounded. With two followers per group, the cluster sends at most about 1400
-// heartbeats a second, which costs a few percent of a core.
+// heartbeatPerGroup is how much each group of a cluster adds to the heartbeat timeout (see TimersFor). Raft sends each
+// follower about 7 heartbeats per timeout. So the more groups there are, the less often each group sends heartbeats,
+// and the total rate stays bounded. With two followers per group, the bound for the whole cluster is about 2*7
+// heartbeats per 10 ms, or 1400 a second. That costs a few percent of a core.
 const heartbeatPerGroup = 10 * time.Millisecond
 
 // TimersFor returns the Raft timers for a cluster that was created with the given number of groups.
@@ -208,11 +208,11 @@ const heartbeatPerGroup = 10 * time.Millisecond
 // waits for them: core/replication/election replaces failed leaders sooner, and Advance tells followers of commits at
 // once.
 //
-// Do not count the groups that splits created later, for two reasons:
-//   - All nodes must use the same timers, no matter when they started. A follower with short timers would time out
-//     between the heartbeats of a leader with long timers.
-//   - Those groups add few heartbeats per node. They are either spread over more nodes, or so large that each node has
-//     only a few.
+// The argument must not include the groups that splits created later. All nodes must use the same timers, no matter
+// when they started: a follower with short timers would time out between the heartbeats of a leader with long timers.
+//
+// Leaving those groups out adds few heartbeats per node. Either the cluster has grown, and its groups are spread over
+// more nodes, or the groups are so large that each node has only a few.
 func TimersFor(groups int) Timers {
 	heartbeat := max(1200*time.Millisecond, time.Duration(groups)*heartbeatPerGroup)
 	return Timers{
@@ -221,6 +221,7 @@ func TimersFor(groups int) Timers {
 	}
 }
 
-// Contact returns the longest normal interval between two heartbeats at a follower: a fifth of Heartbeat, plus a
-// margin for queueing behind the heartbeats of other groups.
+// Contact returns the longest normal interval between two heartbeats at a follower. Raft waits at most a fifth of
+// t.Heartbeat between two heartbeats. Contact adds a margin, because a heartbeat may queue behind those of other
+// groups.
 func (t Timers) Contact() time.Duration { return t.Heartbeat/5 + 250*time.Millisecond }

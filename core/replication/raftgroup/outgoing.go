@@ -26,9 +26,9 @@ var (
 
 // checkedTransport wraps the transport that Raft uses, and adds two checks.
 //
-// First, it fails AppendEntries requests that may be corrupted. Raft reads a request's entries one by one and without a
-// lock, so the log can change between two reads. After the failure, Raft builds the request again, sends a snapshot, or
-// finds that it no longer leads.
+// First, it fails an AppendEntries request if the log may have changed while Raft was building the request. That can
+// happen because Raft reads the request's entries one by one and without a lock. After the failure, Raft builds the
+// request again, sends a snapshot, or finds that it no longer leads.
 //
 // Second, it fails outgoing responses and vote requests while Raft's current term is not on disk yet (see voteStore).
 type checkedTransport struct {
@@ -72,8 +72,8 @@ func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 	if slices.ContainsFunc(request.Entries, func(e *raft.Log) bool { return e.Type == logPlaceholder }) {
 		return errCompacted
 	}
-	// Only the leader of a later term overwrites entries, and Raft adopts that term first. So if the term is unchanged,
-	// no entry was overwritten.
+	// Entries in this node's log are overwritten only by the leader of a later term, and this node adopts that term
+	// before it accepts the new entries. So if its term is still the request's term, no entry was overwritten.
 	if r := t.sender.Load(); r != nil && r.CurrentTerm() != request.Term {
 		return errDeposed
 	}

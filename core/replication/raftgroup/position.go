@@ -19,10 +19,9 @@ import (
 // has applied the log up to that position may serve a linearizable read (Raft thesis 6.4). If this node is not the
 // leader, ReadIndex returns group.ErrNoLeader.
 //
-// A majority must confirm that this node still leads. The follower counts towards that majority, because the term in
-// its request shows that it has not voted in a later term than this leader's. This node has not done so either. With
-// three voters, these two are a majority. No later leader can have been elected without them, so no other node is asked
-// (see TryReadIndex).
+// A majority must confirm that this node still leads, by showing that it has not voted in a later term. This node
+// checks that for itself. For the follower, the term in its request is the proof. With three voters, these two are
+// already a majority, so no other node is asked (see TryReadIndex).
 func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -57,9 +56,10 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 // before it serves. A later leader could advance the commit index while Position runs, so Position checks the term
 // again at the end.
 //
-// The read index is the last committed entry with commands, even if this node has not applied that entry yet. A
-// follower may have applied it already and shown it to readers, so later reads must see it too. At most one such entry
-// is not yet applied, because entries are proposed one at a time (see Engine.proposalSlot).
+// The read index is the index of the last committed entry with commands, even if this node has not applied that entry
+// yet. A follower may have applied it already and shown it to readers, so later reads must see it too. Entries are
+// proposed one at a time (see Engine.proposalSlot). So the read index is either the applied index, or the index of the
+// one entry in flight.
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
 	applied, stored := e.progress.appliedAndStored()
@@ -74,9 +74,10 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 // LogEnd returns this node's current term and the index of its last log entry. If the node's release position is later
 // than that, LogEnd returns the release position instead.
 //
-// The result is used to detect a disk rollback: a log must not get shorter within one term. A later leader may truncate
-// the log, however. So LogEnd reads the index before the term, which ensures that a truncated index is never paired
-// with the old term.
+// Callers use the result to detect a disk rollback, which shows as a log that got shorter within one term. Raft itself
+// shortens a log only after the term has risen, when a new leader truncates it. So LogEnd reads the index first and the
+// term second. In the other order, it could pair the old term with the truncated index, which would look like a disk
+// rollback.
 func (e *Engine) LogEnd() End {
 	index := e.raft.LastIndex()
 	return End{e.raft.CurrentTerm(), index}.max(e.releasedEnd())
@@ -92,12 +93,13 @@ func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Co
 // Applied is the index of the last command applied here.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
-// Published reports how far the events of log entries have been passed to the group.Observer. All three results are log
-// indexes:
+// Published reports which log entries have had their events passed to the group.Observer. All three results are log
+// indexes. The observer has the events of all entries after restored, up to and including applied. It has no events of
+// any entry after begun.
 //   - restored is the applied index of the last snapshot that replaced the state. The entries in that snapshot produced
 //     no events on this node.
-//   - applied is the last applied entry. The observer has the events of all entries after restored, up to applied.
-//   - begun is the last entry that this node has begun to apply. The observer has no events of any later entry.
+//   - begun is the last entry that this node has begun to apply.
+//   - applied is the last entry that this node has finished applying.
 func (e *Engine) Published() (restored, begun, applied uint64) {
 	applied = e.progress.get() // read first, so that if a snapshot set this index, restored includes that snapshot
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied

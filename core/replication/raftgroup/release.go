@@ -85,8 +85,8 @@ func Forget(o *Options) error {
 	return clearLog(o.Logs)
 }
 
-// Reasons why a replica may not vote yet. The candidate could lack entries that this node acknowledged and no longer
-// has, because it dropped its replica or lost its disk.
+// Reasons why a replica may not vote yet. A node that has dropped its replica or lost its disk no longer has all
+// entries that it once acknowledged. With an ordinary vote, it could help elect a candidate that lacks those entries.
 var (
 	errEmpty    = errors.New("this replica is empty")
 	errReleased = errors.New("an earlier replica was released here, and this one does not have all that the group had committed by then")
@@ -94,7 +94,8 @@ var (
 
 // mayVote returns nil if this replica may vote in the given term. It may vote in two cases:
 //   - Ready returns nil.
-//   - The replica is not empty, and its own log has not reached the release position, but the candidate's log has.
+//   - Ready fails only because this replica's log has not reached the release position, and the candidate's log has
+//     reached it. Such a candidate has the entries that this node dropped.
 //
 // mayVote runs on Raft's main loop. If the candidate is another node, observeCandidate has already stored the vote
 // request in e.candidate.
@@ -133,8 +134,8 @@ func (e *Engine) Ready() error {
 	return nil
 }
 
-// releasedEnd returns the release position: the one loaded from the stable store at startup, or the one that
-// newcomerLog recorded for an empty replica.
+// releasedEnd returns the release position, or the zero End if there is none. The position is loaded from the stable
+// store at startup. An empty replica can also get one later (see recordLeaderLogEnd).
 func (e *Engine) releasedEnd() (at End) {
 	if p := e.released.Load(); p != nil {
 		at = *p
@@ -196,9 +197,9 @@ func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, 
 	return end, false, err
 }
 
-// LogEnd is like Engine.LogEnd, but for a group that is not open. It returns the term from the stable store, and the
-// index of the last stored entry. If the node's release position is later than that, LogEnd returns the release
-// position instead. o.Snapshots may be nil.
+// LogEnd is like Engine.LogEnd, but for a group that is not open. It returns this node's current term, read from the
+// stable store, and the index of the last stored entry (but see firstKey for the child of a split). If the node's
+// release position is later than that, LogEnd returns the release position instead. o.Snapshots may be nil.
 func LogEnd(o *Options) (known End, err error) {
 	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err

@@ -24,11 +24,10 @@ import (
 // replica can stay a member of its group.
 //
 // Before the replica applies the next log entry, it makes one attempt to repair its state. If the attempt fails, the
-// replica stops applying committed log entries. It drops them instead, until it succeeds in copying the state from a
-// peer.
+// replica skips ("drops") all committed log entries, until it succeeds in copying the state from a peer.
 //
 // The peer may have applied more log entries than this replica. The peer's state is still safe to adopt, because all of
-// those entries are committed. When Raft later delivers them, this replica skips them. See
+// those entries are committed. When Raft later delivers them, this replica does not apply them again. See
 // core/replication/group/DESIGN.md for the reasons.
 
 // Repair provides the sources from which a replica repairs a damaged stream index.
@@ -45,9 +44,9 @@ type Repair struct {
 
 var errRepairing = errors.New("the replica is repairing its index")
 
-// repairPause cancels snapshot requests while the stream index is being repaired. A repair blocks the state machine, so
-// Engine.snapshot would have to wait until the repair ends. Its callers cannot afford that wait, because they also take
-// the snapshots of other groups.
+// repairPause cancels requests for a Raft snapshot while the stream index is being repaired. A repair blocks the state
+// machine, so Engine.snapshot would block until the repair ends. That would delay the snapshots of other groups too,
+// because the same callers take them.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool

@@ -149,9 +149,9 @@ func (w *snapshotStore) renew(id string) {
 	_ = r.Snapshot().Error() // if it fails, a later send tries again
 }
 
-// countSend counts one send of the given snapshot. It returns true once the snapshot has been sent more times than the
-// leader has followers. Some follower has then been sent the snapshot twice, and may be stuck (see renew). The count
-// restarts at that point.
+// countSend counts one send of the given snapshot. If the snapshot has now been sent more times than the leader has
+// followers, countSend resets the count and returns true. A true result means that some follower was sent the snapshot
+// twice, and may be stuck (see renew).
 func (w *snapshotStore) countSend(id string, r *raft.Raft) bool {
 	f := r.GetConfiguration()
 	if f.Error() != nil {
@@ -216,8 +216,8 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 }
 
 // incomingSnapshot is the sink to which Raft writes a snapshot. It handles two kinds of snapshots:
-//   - A snapshot that this node takes itself is written unchanged. stateSnapshot.Persist marks it by setting the field
-//     own.
+//   - A snapshot that this node takes itself is written unchanged. For this kind, stateSnapshot.Persist sets
+//     incomingSnapshot.own to true.
 //   - A snapshot from the leader is decoded as it arrives. Close then stores it as a local snapshot.
 type incomingSnapshot struct {
 	raft.SnapshotSink

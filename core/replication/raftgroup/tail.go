@@ -89,7 +89,7 @@ func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 }
 
 // visible reports whether a stored entry at index counts as part of the log. It does not count if a snapshot has
-// replaced the whole log, or if the entry is after the point at which Raft truncated the log.
+// replaced the whole log, or if the entry is at or after the truncation point (see tailLog).
 func (l *tailLog) visible(index uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,8 +136,8 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	return failed
 }
 
-// deleteLimit returns the last index that DeleteRange must delete, which may be after the range that Raft asked for.
-// There are two cases:
+// deleteLimit returns the last index that DeleteRange must delete when Raft asks for the range [from, to]. The result
+// may be greater than to. There are two cases:
 //   - Raft deletes the end of the log, or a whole log that a snapshot replaces. The range is extended to the last
 //     stored entry, because a failed write may have left entries that Raft does not know of.
 //   - Raft deletes the start of the log to compact it. The range is never extended, even if it covers all entries that
@@ -331,10 +331,11 @@ func (l *tailLog) end() (raft.Log, error) {
 	return end, err
 }
 
-// applyCorrection handles the request that rpcInjector.logEnd injects. It checks that the given entry is still the last
-// one of the log, and then clears the truncation point. It runs on Raft's main loop, so no write is concurrent.
+// applyCorrection is the log's part in correcting the last index that Raft has cached. The correction is an injected
+// request (see rpcInjector.logEnd) that names the last entry of the log. applyCorrection checks that this entry, end,
+// is still the last one, and then clears the truncation point. It runs on Raft's main loop, so no write is concurrent.
 //
-// A failed write may have left entries after the truncation point, and these become visible again. That is harmless:
+// A failed write may have left entries from the truncation point on. tailLog now stops hiding them. That is harmless:
 // they are beyond Raft's corrected last index, so Raft ignores them, and later overwrites them.
 func (l *tailLog) applyCorrection(end *raft.Log) error {
 	now, err := l.end()

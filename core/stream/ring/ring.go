@@ -13,7 +13,7 @@ package ring
 const MaxChunk = 64 << 10
 
 // Buffer is a contiguous range of the newest bytes of a stream. The zero value
-// is an empty buffer that starts at offset 0.
+// is an empty buffer that starts at position 0.
 type Buffer struct {
 	start  uint64
 	end    uint64
@@ -21,16 +21,16 @@ type Buffer struct {
 	chunks []chunk
 }
 
-// New returns an empty buffer that starts at the given offset.
+// New returns an empty buffer that starts at the given stream position.
 func New(start uint64) Buffer { return Buffer{start: start, end: start} }
 
-// Reset empties the buffer, and makes it start at the given offset.
+// Reset empties the buffer, and makes it start at the given stream position.
 func (b *Buffer) Reset(start uint64) { *b = New(start) }
 
-// Start is the offset of the first byte held.
+// Start is the stream position of the first byte held.
 func (b *Buffer) Start() uint64 { return b.start }
 
-// End is the offset after the last byte held.
+// End is the stream position after the last byte held.
 func (b *Buffer) End() uint64 { return b.end }
 
 // Len is the number of stream bytes held.
@@ -39,8 +39,9 @@ func (b *Buffer) Len() int { return int(b.end - b.start) }
 // Size returns the memory, in bytes, that the chunks and their record ends occupy. Memory budgets use this value.
 func (b *Buffer) Size() int { return b.size }
 
-// Append copies p to the end of the buffer, and returns the buffer's immutable copy. p is one record, unless the
-// optional arguments give record boundaries inside p, in ascending order.
+// Append copies p to the end of the buffer, and returns the copy, which must not be modified. By default p is one
+// record. To append several records, pass the end of each but the last in ends, in ascending order and relative to the
+// start of p.
 func (b *Buffer) Append(p []byte, ends ...uint64) []byte {
 	last := b.last()
 	if last == nil || cap(last.data)-len(last.data) < len(p) {
@@ -67,7 +68,7 @@ func (b *Buffer) Slice(dst [][]byte, from, to uint64) [][]byte {
 	return dst
 }
 
-// Ends appends to dst the end offsets of records that are in (from, to], and returns the extended dst.
+// Ends appends to dst the positions in (from, to] at which records end, and returns the extended dst.
 func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	for i := b.find(from); i < len(b.chunks) && b.chunks[i].start < to; i++ {
 		dst = b.chunks[i].appendEnds(dst, from, to)
@@ -75,7 +76,7 @@ func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	return dst
 }
 
-// Drop discards the bytes before the given offset, and returns the decrease of Size. Only whole chunks are freed, so
+// Drop discards the bytes before the given position, and returns the decrease of Size. Only whole chunks are freed, so
 // some memory may stay in use until a later Drop passes the chunk's end.
 func (b *Buffer) Drop(before uint64) int {
 	before = min(before, b.end)
@@ -141,7 +142,7 @@ func (b *Buffer) grow(n int) *chunk {
 	return b.last()
 }
 
-// find returns the index of the first chunk that ends after the given offset.
+// find returns the index of the first chunk that ends after the given stream position.
 func (b *Buffer) find(offset uint64) int {
 	lo, hi := 0, len(b.chunks)
 	for lo < hi {

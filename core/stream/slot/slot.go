@@ -22,9 +22,9 @@ func Of(key string, groups uint32) uint32 {
 	return uint32(xxhash.Sum64String(key) % uint64(Count(groups)))
 }
 
-// Home returns the key to pass to Of in order to find the slot of a metadata entry. The argument is the entry's "home",
-// a string that related entries have in common so that they stay in one group (see stream.HomeOf). The added prefix
-// keeps the result from ever being equal to the key of a stream.
+// Home returns the key to pass to Of in order to find the slot of a metadata entry. The argument is the entry's "home":
+// a string that related entries share, so that they stay in one group (see stream.HomeOf). Home adds a prefix to it, so
+// that the key never equals the key of a stream.
 func Home(home string) string { return "\x00record/" + home }
 
 // Share is the set of slots that a group owns: all slots of one initial group, or one of several equal parts of them.

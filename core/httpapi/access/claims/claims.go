@@ -95,8 +95,8 @@ func words(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ' ' })
 }
 
-// Members returns a claim's values as text. For a space-separated list of scopes, it also returns each scope on its
-// own.
+// Members returns a claim's values as text, like Texts. In a scope claim (see isScope), it also splits each value at
+// spaces and adds the parts. For example, "read write" yields "read write", "read" and "write".
 func (s Set) Members(name string) []string {
 	members := s.Texts(name)
 	if isScope(name) {
@@ -203,7 +203,8 @@ func (s Set) Until(now time.Time, leeway time.Duration, starts ...string) (time.
 	return expiry.Add(leeway), nil
 }
 
-// Times formats a credential's time and the server's time for an error message.
+// Times returns text for an error message that compares a time in a credential, t, with the server's time. The name
+// says which of the credential's times t is, such as "exp".
 func Times(name string, t, now time.Time) string {
 	return fmt.Sprintf("%s is %s, and the server's time is %s", name, t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 }

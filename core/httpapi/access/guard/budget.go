@@ -19,8 +19,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// account is the map key of a budget, the counter of usage against a [[limit]] rule. It says which rule, client and
-// bucket the budget is for. Clients are identified by subject, so several tokens of one subject share an account.
+// account identifies a budget by its [[limit]] rule, client and bucket. (A budget counts usage against such a rule.)
+// Clients are identified by subject, so several tokens of one subject share an account.
 type account struct {
 	rule   *limitRule
 	holder policy.Identity // zero for a shared limit
@@ -125,7 +125,8 @@ const (
 	retryConcurrent = time.Second
 )
 
-// budgets holds the budget of every account. Guard.Reset keeps this struct, so that clients keep their recorded usage.
+// budgets holds the budget of every account. The budgets survive Guard.Reset, so reloading the rules does not erase the
+// clients' recorded usage.
 type budgets struct {
 	seed   maphash.Seed
 	shards [shards]budgetShard
@@ -170,7 +171,8 @@ func (all *budgets) acquire(accounts []account, name string, clock func() time.T
 	return acquired, nil
 }
 
-// refund undoes the charges of a request that passed these limits but was refused by another one.
+// refund undoes the charges that these entries record. Call it when a request has been charged to some budgets, and is
+// then refused because a further budget is exhausted.
 func (all entries) refund(now time.Time) {
 	for _, e := range all {
 		if e.reserved != nil {

@@ -193,21 +193,21 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
 }
 
-// subscriptions is the path prefix of subscription requests. isSnapshotOrTrim must exclude these requests. A PUT that
-// creates a subscription may be checked for access.Append, because the subscription appends its wakes to a stream. That
-// PUT would otherwise look like the PUT of a stream snapshot.
+// subscriptions is the path prefix of subscription requests. isSnapshotOrTrim uses it to tell them apart from the PUT
+// of a stream snapshot, which it recognizes by the operation access.Append. A PUT that creates a subscription can be
+// checked for that operation too, if the subscription is to append its wakes to a stream.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
-// isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. These are PUT requests that
-// are authorized as access.Append and access.Delete.
+// isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. Both are PUT requests. A
+// snapshot is authorized as access.Append, and a trim as access.Delete.
 func isSnapshotOrTrim(r *http.Request, op access.Operation) bool {
 	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete) && !strings.HasPrefix(r.URL.Path, subscriptions)
 }
 
 const transaction = "/$transaction"
 
-// isTransactionPart reports whether an Allow call is for one of a transaction's streams. The whole transaction counts
-// as one request.
+// isTransactionPart reports whether an Allow call is for one of a transaction's streams, and not for the transaction
+// itself. Such calls do not count against the client's limits, because the whole transaction counts as one request.
 func isTransactionPart(r *http.Request, name string) bool {
 	return strings.HasSuffix(r.URL.Path, transaction) && !strings.HasSuffix(name, transaction)
 }

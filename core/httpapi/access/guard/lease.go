@@ -106,8 +106,9 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe runs the lease's callback if the client's permissions may have changed, that is, if the given revision
-// differs from l.seen. Call it only on leases that leases.notify created.
+// observe tells a request that follows a list of streams to check its permissions again, by running the lease's
+// callback. It does so only if the revision of those permissions has changed since observe last saw it. Call it only on
+// leases that leases.notify created.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return
@@ -196,9 +197,11 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 	v := l.verdict.Load()
 	// Decide whether the credential's expiry ends this read:
 	//   - A live read ends when its credential expires.
-	//   - Any other read may continue, because its content was determined while the credential was valid. Otherwise a
-	//     slow client with short-lived tokens could never complete a download.
-	//   - If the expiry has been changed since the read began, the new expiry ends both kinds of read.
+	//   - Any other read may outlast the expiry that the credential had when the read began. Its content was determined
+	//     while the credential was valid. If such reads were ended, a slow client with short-lived tokens could never
+	//     complete a download.
+	//   - That exception does not cover an expiry that was changed after the read began, for example in the token file.
+	//     Any read ends at the new expiry.
 	expires := !v.until.IsZero() && (l.live || !v.until.Equal(l.until))
 	if !v.allowed || expires && !now.Before(v.until) {
 		return false

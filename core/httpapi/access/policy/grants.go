@@ -93,8 +93,9 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 }
 
 // seesTransaction reports whether the principal may know that a transaction endpoint exists, so that a refusal is 403
-// rather than 404. The name must have the form "bucket/key/$transaction", where key is an affinity key. The principal
-// must have a permission on some stream with that key.
+// rather than 404. It returns true if both of these hold:
+//   - The name has the form "bucket/key/$transaction", where key is an affinity key.
+//   - The principal has a permission on some stream with that key.
 func (g *Grants) seesTransaction(name string) bool {
 	key, found := strings.CutSuffix(name, "/$transaction")
 	if !found || bucketOf(name) == DefaultBucket {
@@ -136,8 +137,9 @@ func allowedIf(allowed bool) error {
 	return access.ErrDenied
 }
 
-// maySubscribe reports whether the principal may use the named path: the list of subscriptions, or
-// "bucket/__ds/subscriptions/ID" or a path below it.
+// maySubscribe reports whether the principal may use a path of the subscription API. The list of subscriptions needs a
+// permission for at least one subscription id. "bucket/__ds/subscriptions/ID" and the paths below it need a permission
+// for that ID.
 func (g *Grants) maySubscribe(name string) bool {
 	if name == DefaultBucket+"/__ds/subscriptions" {
 		return len(g.subscriptions) > 0

@@ -111,8 +111,9 @@ func (p streamSet) resolve(who *Principal) (streamSet, bool) {
 			continue
 		}
 		value := who.valueOf(segment)
-		// Refuse unsafe values. In addition, a variable in the first segment, which is the bucket, must never expand to
-		// the built-in bucket. The rule would then grant access to a bucket that has the streams of all users.
+		// Refuse unsafe values. The first segment is the bucket, and a variable there must not expand to the built-in
+		// bucket. Otherwise a principal whose value is "v1" would get access to that bucket, which has the streams of
+		// all users.
 		if !isPlain(value) || i == 0 && value == DefaultBucket {
 			return streamSet{}, false
 		}
@@ -154,9 +155,9 @@ func cutVariable(pattern string) (variable, rest string) {
 	return pattern[:end], pattern[end:]
 }
 
-// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. The
-// error does not make the policy file invalid. Instead, the variable in such a pattern is treated as literal text, as
-// it was in release 0.2.
+// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely.
+// Callers report the error only as a warning, and still accept the policy file. They treat the variable as literal
+// text, as release 0.2 did.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {

@@ -23,8 +23,9 @@ type Keys [][]byte
 // ParseKeys reads a key file in any supported text encoding, with one secret on each line. The line's text is used as
 // the secret, without hex or base64 decoding.
 //
-// Earlier releases treated a BOM before a secret as part of the secret, and so may a backend that reads the same file.
-// Tokens signed with the secret and its BOM are therefore accepted too, but that form is never used to sign.
+// A byte order mark (BOM) before a secret is not part of the secret. But earlier releases included it, and an
+// application's backend that reads the same file may do so too. So the result also has the secret with its BOM, as an
+// extra key. That key only verifies tokens, and is never used to sign.
 func ParseKeys(raw []byte) (Keys, error) {
 	text, err := textfile.DecodeSecrets(raw)
 	if err != nil {

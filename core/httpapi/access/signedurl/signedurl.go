@@ -6,8 +6,9 @@
 // is in "stream" for the built-in bucket, and in "bucket" and "path" for any other. A token for a prefix has "prefix"
 // instead of "stream" or "path". Any JWT library can create such tokens.
 //
-// A token for a bucket has no claim "stream" on purpose. Servers that predate "bucket" ignore unknown claims, so they
-// would open the stream with the same path in the built-in bucket. Without "stream" they refuse the token.
+// It is deliberate that a token for another bucket uses "path" and not "stream". Older servers ignore the claim
+// "bucket", which they do not know. If the token had "stream", they would grant access to the wrong stream: the one
+// with that path in the built-in bucket. Without "stream" they refuse the token.
 package signedurl
 
 import (
@@ -73,7 +74,8 @@ func (p *Permission) check() error {
 	return nil
 }
 
-// principal returns the holder of a token. p.check must have succeeded.
+// principal returns the principal for a client that presents a token with this permission. Call it only after p.check
+// has succeeded.
 func (p *Permission) principal() *policy.Principal {
 	only, name := &policy.Only{Stream: p.Stream, May: p.May}, p.Stream
 	switch {

@@ -34,7 +34,7 @@ type file struct {
 	Token []Entry `toml:"token"`
 }
 
-// TOML returns the entry as text to append to a token file. The error says what is wrong with it.
+// TOML returns the entry as text to append to a token file. It returns an error if the entry is invalid.
 func (e Entry) TOML() ([]byte, error) {
 	if _, err := e.token(); err != nil {
 		return nil, err

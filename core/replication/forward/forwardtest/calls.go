@@ -14,7 +14,8 @@ import (
 	"ursula/core/replication/forward"
 )
 
-// Links simulates the delivery of one message in one direction.
+// Links simulates the network between nodes. Carry is called for each message, and may delay it, or return an error to
+// lose it.
 type Links interface {
 	Carry(ctx context.Context, from, to string) error
 }

@@ -27,7 +27,7 @@ func (r *Recorder) Restored(memory int64) { r.Applied(nil, memory) }
 // Led implements group.Observer.
 func (r *Recorder) Led(bool) {}
 
-// Seen returns the events so far and the sum of all changes of memory.
+// Seen returns the events recorded so far, and the net change in the replica's memory use, in bytes.
 func (r *Recorder) Seen() ([]stream.Event, int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

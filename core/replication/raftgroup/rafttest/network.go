@@ -93,8 +93,8 @@ func (n *Network) Isolate(nodes ...string) {
 // Heal makes all links work.
 func (n *Network) Heal() { n.Cut(nil) }
 
-// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it waits for the timeout
-// constant and returns ErrLost. If ctx ends first, it returns ctx's cause.
+// Carry simulates the delivery of one message, and blocks for its delay. If the link is cut, it blocks until the
+// message times out (see timeout), and returns ErrLost. If ctx ends first, it returns ctx's cause.
 func (n *Network) Carry(ctx context.Context, from, to string) error {
 	takes, lost := n.draw(from, to)
 	if lost {
