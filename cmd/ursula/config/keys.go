@@ -96,7 +96,7 @@ func groups() []group {
 				func(c *Config) value { return textOf(&c.Access.KeysURL) }},
 			{"auth-jwks-refresh", "interval between fetches of the issuer's keys, 1s to 24h; a withdrawn key stays valid until the next fetch",
 				func(c *Config) value { return refreshOf(&c.Access.KeysRefresh) }},
-			{"auth-leeway", "allowed clock skew between the issuer and this server, at most 1h",
+			{"auth-leeway", "allowed clock skew between the issuer of JWTs and this server, at most 1h",
 				func(c *Config) value { return leewayOf(&c.Access.Leeway) }},
 		}},
 		{"Cluster", []key{
