@@ -112,7 +112,8 @@ func (m Move) String() string {
 }
 
 // Mover changes a group that this node leads, and returns once the change is committed. After an error the outcome
-// is unknown; the next view shows it. Methods may be called concurrently for different groups.
+// is unknown, and the caller learns it from the members' next reports. Methods may be called concurrently for different
+// groups.
 type Mover interface {
 	AddLearner(ctx context.Context, group uint32, id string) error
 	Promote(ctx context.Context, group uint32, id string) error

@@ -179,7 +179,7 @@ func validEnds(from, to uint64, b []byte) bool {
 	return true
 }
 
-// Ends returns the offsets within (from, to] at which records of the range end. There may be millions.
+// Ends returns the position after each record of this range, as far as it lies within (from, to]. There may be millions.
 func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		mark := e.markBefore(from)

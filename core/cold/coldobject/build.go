@@ -16,8 +16,9 @@ type Range struct {
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
-	// Copied is set instead of Ends if the bytes are copied from other objects. It holds the index entries of the
-	// source ranges, from which Build takes the record ends. The source ranges must be adjacent and cover [From, To).
+	// Copied is set instead of Ends if the bytes are copied from other objects. Each cold object has an index with
+	// one Entry for each of its ranges. Copied holds the entries of the source ranges, from which Build takes the record
+	// ends. The source ranges must be adjacent and cover [From, To).
 	Copied []Entry
 }
 

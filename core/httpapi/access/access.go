@@ -56,7 +56,7 @@ const (
 	// a credential is allowed, but one with an invalid credential is refused.
 	Follow Operation = "follow"
 
-	// Administer is any request to the admin port; its name is the URL's path.
+	// Administer is any request to the admin port. The name passed to Allow is the URL's path.
 	Administer Operation = "administer"
 )
 
