@@ -306,6 +306,9 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	transport.sender.Store(e.raft)
 	snapshots.setSender(e.raft)
 	e.tail.open()
+	if r, ok := o.Transport.(reviser); ok {
+		r.ReviseVoteRequests(e.admitCandidate)
+	}
 	if store, ok := o.Snapshots.(*childSnapshots); ok {
 		e.done.Go(func() { e.storeFirst(store, half.Snapshot()) })
 	}

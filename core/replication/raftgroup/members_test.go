@@ -261,3 +261,59 @@ func TestAnEmptyReplicaElectsNobody(t *testing.T) {
 		c.close()
 	})
 }
+
+// A voter has missed that d joined the group and b left it. Then the leader fails. d has the only complete log, and
+// needs the vote of a node whose configuration does not have it as a voter.
+func TestALaggingVoterElectsANodeThatItDoesNotKnow(t *testing.T) {
+	for _, knowsLearner := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, "a", "b", "c")
+			defer c.close()
+			c.create()
+			if id, leader := c.leader(); id != "a" {
+				if err := leader.Transfer(t.Context(), "a"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			_, a := c.leader("a")
+			if c.start("d"); !knowsLearner {
+				c.net.Isolate("c")
+			}
+			if err := a.AddLearner(t.Context(), "d"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+			c.net.Isolate("c")
+			if err := errors.Join(a.AddVoter(t.Context(), "d"), a.Remove(t.Context(), "b")); err != nil {
+				t.Fatal(err)
+			}
+			c.stop("a")
+			c.stop("b")
+			c.net.Heal()
+			c.leader("d")
+			c.agree("")
+		})
+	}
+}
+
+// A former voter that does not know of its removal campaigns without a pre-vote. The leader keeps its term.
+func TestAFormerVoterDeposesNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a", "b", "c")
+		defer c.close()
+		c.create()
+		id, leader := c.leader()
+		former, term := c.others(id)[0], leader.Term()
+		c.net.Isolate(former)
+		if err := leader.Remove(t.Context(), former); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute) // the leader's last requests to it have failed
+		c.net.Heal()
+		c.stop(former)
+		c.restart(former).Campaign()
+		if time.Sleep(time.Minute); leader.Term() != term {
+			t.Errorf("the leader's term is %d, want %d", leader.Term(), term)
+		}
+	})
+}

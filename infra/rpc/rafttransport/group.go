@@ -25,7 +25,8 @@ type Group struct {
 
 	heartbeat atomic.Pointer[func(raft.RPC)]
 	check     atomic.Pointer[func() error]
-	term      atomic.Uint64 // in which the main loop last followed or voted; 0 while it may be a candidate
+	revise    atomic.Pointer[func(any) any] // see ReviseVoteRequests
+	term      atomic.Uint64                 // in which the main loop last followed or voted; 0 while it may be a candidate
 
 	mu     sync.Mutex // serializes what puts into given and consumer
 	closed bool
@@ -104,6 +105,9 @@ func (g *Group) Inject(rpc raft.RPC) bool {
 // CheckResponses has the group call check before it sends a response of Raft's main loop. If
 // check fails, the peer gets its error instead. check may wait for the disk.
 func (g *Group) CheckResponses(check func() error) { g.check.Store(&check) }
+
+// ReviseVoteRequests has the group pass each vote or pre-vote request of a peer through revise before Raft gets it.
+func (g *Group) ReviseVoteRequests(revise func(request any) any) { g.revise.Store(&revise) }
 
 // checked returns the response that may be sent in place of r.
 func (g *Group) checked(r raft.RPCResponse) raft.RPCResponse {

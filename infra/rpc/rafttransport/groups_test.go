@@ -191,3 +191,25 @@ func TestAClosedGroupAnswersWhatItOwes(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyVoteRequestsAreRevised(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one, two := pair(t)
+		followUntilTheEnd(t, two.Group(7))
+		two.Group(7).ReviseVoteRequests(func(request any) any {
+			if _, ok := request.(*raft.RequestPreVoteRequest); ok {
+				return &raft.RequestPreVoteRequest{Term: 8}
+			}
+			return &raft.RequestVoteRequest{Term: 9}
+		})
+		g, vote, pre, entries := one.Group(7), new(raft.RequestVoteResponse), new(raft.RequestPreVoteResponse), new(raft.AppendEntriesResponse)
+		err := errors.Join(
+			g.RequestVote("2", "2", &raft.RequestVoteRequest{RPCHeader: header("1"), Term: 3}, vote),
+			g.RequestPreVote("2", "2", &raft.RequestPreVoteRequest{RPCHeader: header("1"), Term: 3}, pre),
+			g.AppendEntries("2", "2", &raft.AppendEntriesRequest{RPCHeader: header("1"), Term: 3, PrevLogEntry: 1, PrevLogTerm: 1}, entries),
+		)
+		if err != nil || vote.Term != 9 || pre.Term != 8 || entries.Term != 3 {
+			t.Errorf("the peer answered in the terms %d, %d and %d: %v", vote.Term, pre.Term, entries.Term, err)
+		}
+	})
+}

@@ -27,6 +27,9 @@ func (t *Transport) receive(c *transport.Conn, m transport.Message) error {
 	if err := message.Decode(m.Own(), []byte(c.Peer().Node), command); err != nil {
 		return err
 	}
+	if revise := g.revise.Load(); revise != nil && (m.Kind == message.KindVote || m.Kind == message.KindPreVote) {
+		command = (*revise)(command)
+	}
 	if buggify.Fail("rafttransport: the queue has no room for a request") || !g.give(given{conn: c, header: m.Header}, command) {
 		return c.Refuse(m.Header, wire.Busy, "")
 	}

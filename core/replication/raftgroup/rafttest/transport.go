@@ -19,6 +19,7 @@ type Transport struct {
 	closed  chan struct{}
 	closing sync.Once
 	check   atomic.Pointer[func() error]
+	revise  atomic.Pointer[func(any) any]
 }
 
 var (
@@ -55,6 +56,10 @@ func (t *Transport) Inject(rpc raft.RPC) bool {
 // CheckResponses makes the transport call the given function before it sends each response. If the function returns an
 // error, the transport returns that error instead of the response.
 func (t *Transport) CheckResponses(check func() error) { t.check.Store(&check) }
+
+// ReviseVoteRequests makes the transport pass each incoming request through the given function, which replaces only
+// vote and pre-vote requests.
+func (t *Transport) ReviseVoteRequests(revise func(request any) any) { t.revise.Store(&revise) }
 
 // Close implements raft.WithClose. It makes this endpoint unreachable.
 func (t *Transport) Close() error {
@@ -97,6 +102,9 @@ func (n *Network) find(node string, group uint32) (*Transport, bool) {
 func (t *Transport) deliver(rpc raft.RPC) (any, error) {
 	answers := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answers
+	if revise := t.revise.Load(); revise != nil {
+		rpc.Command = (*revise)(rpc.Command)
+	}
 	late := time.NewTimer(timeout)
 	defer late.Stop()
 	select {
