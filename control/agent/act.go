@@ -66,8 +66,8 @@ func newIdentity(node string, d Directory) Identity {
 // install installs the desired binary and settings, and restarts the process at once. Unlike the roll method, which is
 // the normal way to restart a serving member, it does not move the node's leaderships away first.
 //
-// If the data directory belongs to no cluster, any unfinished rollout plan must be left over from an earlier data
-// directory. install deletes such a plan.
+// install also deletes an unfinished rollout plan if the data directory belongs to no cluster yet. Such a plan can only
+// be left over from an earlier data directory.
 func (a *Agent) install(ctx context.Context, v View) error {
 	want := v.release()
 	if v.Rolling && v.Directory.Cluster == "" {

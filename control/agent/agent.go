@@ -54,7 +54,7 @@ type Certificates interface {
 	RefreshEdges(ctx context.Context, caSecret, edgeSecret string) error
 	// Complete reports whether all files exist.
 	Complete() bool
-	// Settings returns the server settings that point to the files.
+	// Settings returns the `ursula serve` settings that contain the paths of the TLS files.
 	Settings() Settings
 }
 
@@ -86,7 +86,7 @@ type Options struct {
 	Log        *slog.Logger
 }
 
-// Agent keeps one node in its cluster.
+// Agent manages the node on one machine, so that the node runs as a member of its cluster as cluster.json describes.
 type Agent struct {
 	Options
 	objects objects
@@ -152,8 +152,9 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 	return s, nil
 }
 
-// startIfDown starts the node's process if it is down and the node already belongs to a cluster. It is the fallback for
-// when the agent cannot observe the cluster, for example because the object store cannot be read.
+// startIfDown starts the node's process if it is down and the node already belongs to a cluster. It does nothing during
+// a recovery. The agent falls back on it when it cannot observe the cluster, for example because the object store
+// cannot be read.
 func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
 		return err
@@ -198,8 +199,9 @@ const (
 	planFile  = "rollout.json"
 )
 
-// state records which binary the agent has downloaded, which release it has installed, and which release it has
-// started. If the file with this state is lost, the agent installs the release again and restarts the process.
+// state records the binary that the agent has downloaded, the Release (binary and settings) that it has installed, and
+// the Release with which it has started the node. If the file with this state is lost, the agent installs the binary
+// and settings again, and restarts the node's process.
 type state struct {
 	Fetched   string  `json:"fetched"`
 	Installed Release `json:"installed"`

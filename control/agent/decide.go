@@ -67,9 +67,9 @@ func misplaced(v View) *Step {
 // join returns the next step for a node whose data directory is not in the cluster yet, or nil if there is nothing more
 // to do or wait for.
 //
-// If identity.json chooses this directory, the node bootstraps the cluster. Otherwise the node waits until another
-// agent has added it to the member list. If the list has this node with a different data directory, the node waits
-// until that entry has been replaced.
+// If identity.json names this directory as the one that bootstraps the cluster, the node does so. Otherwise the node
+// waits until another agent has added it to the member list. The list may already have this node's id with a different
+// data directory. The node then waits until that old member has been replaced.
 func join(v View) *Step {
 	switch d := v.Directory; {
 	case d.Disk == "":

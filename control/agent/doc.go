@@ -2,8 +2,10 @@
 // were lost, and rolls out new binaries and settings.
 //
 // Invariants:
-//   - only the node whose data directory is named in identity.json, or an operator's Recovery, bootstraps a cluster;
-//   - no data directory is deleted, and one is set aside only if a Recovery has replaced its cluster;
+//   - a cluster is bootstrapped only by the node whose data directory is named in identity.json, or by a Recovery that
+//     an operator runs;
+//   - the contents of a data directory are never deleted. They are moved into a subdirectory only if a Recovery has
+//     replaced their cluster;
 //   - the members change one at a time, and only while every group has a leader;
 //   - a member's binary or settings change only while its agent holds the restart lease.
 //

@@ -48,7 +48,8 @@ type Directory struct {
 	HasData bool   // it has held streams
 }
 
-// Release identifies the binary and settings that a process is started with.
+// Release identifies a combination of a binary and settings with which the node's process is started. So a change of
+// the settings alone also makes a new Release.
 type Release struct {
 	Program  string `json:"program"`  // SHA-256 of the binary; "" if the agent did not install it
 	Settings string `json:"settings"` // checksum of the settings
@@ -87,12 +88,13 @@ func (v View) peerWithData() string {
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
 // entry returns this node's entry in the member list. Each agent's report (Machine) contains the member list that its
-// node knows. entry uses the newest list among the reports from the current cluster. It ignores reports from former
-// clusters, even if their lists have higher versions.
+// node knows. entry uses the newest of these lists. It ignores reports from former clusters, even if their lists have
+// higher versions.
 //
-// A report from an agent of an earlier release has no cluster id. So entry first finds the newest list among the
-// reports that do have the current cluster's id. It accepts a report without an id if that list contains the sender's
-// data directory, or if no such list was found.
+// Agents of earlier releases put no cluster id in their reports, so such a report could be from a former cluster. To
+// decide, entry takes the newest member list among the reports that do have the current cluster's id. It accepts a
+// report without an id if the sender's data directory is in this member list. If there is no such member list, it
+// accepts all reports without an id.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -113,8 +115,9 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 
 // release returns the binary and settings that the node should run now.
 //
-// A member switches to a new binary only after all nodes have downloaded it, so that a rollout does not stall halfway.
-// A node that has nothing installed, or is in no cluster yet, switches as soon as its own download is complete.
+// Normally a node switches to a new binary only after all nodes have downloaded it, so that a rollout does not stall
+// halfway. The exception is a node that has nothing installed or is in no cluster yet. It switches as soon as its own
+// download is complete.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""

@@ -12,8 +12,8 @@ import (
 // changeMembers returns the next step that adds, replaces or removes a member, or nil if none can be made now. Any
 // change requires a leader in every group. Replacements and removals happen one at a time.
 //
-// Only one agent makes these changes (see managesMembers). Two agents may briefly both believe that they are that
-// agent. This is safe, because the cluster rejects a conflicting change of the member list.
+// Only one agent makes these changes (see managesMembers). For a short time, two agents may both believe that they have
+// this job. That is safe, because the cluster rejects a conflicting change of the member list.
 func changeMembers(v View) *Step {
 	if s := nextMemberStep(v); s != nil && s.Do != Wait {
 		return s

@@ -42,18 +42,19 @@ type Attempt struct {
 	// Store and Retired show whether the recovery has changed the object store. Once it has, the recovery cannot be
 	// undone.
 	//
-	// Store is the result of Builder.StoreIdentity from before any change. If a later call returns something else, the
-	// object store has changed. Retired is the location to which the old cluster's objects were moved, or "" if they
-	// were not moved.
+	// Store is what Builder.StoreIdentity returned before the recovery changed anything. If StoreIdentity later returns
+	// something else, the object store has a new owner.
+	//
+	// Retired is the location to which the old cluster's objects were moved, or "" if they were not moved.
 	//
 	// An attempt that repeats or takes over an earlier attempt keeps both values.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }
 
-// identity returns the current cluster's identity. The file argument is the content of identity.json, which is normally
-// the answer. But a recovery cannot rewrite that file. So if the file still has the cluster id that it had at the last
-// recovery (r.Overrides), the answer is r.Identity.
+// identity returns the current cluster's identity, given the content of identity.json (file). Normally that is simply
+// file. But a recovery cannot rewrite identity.json, so it stores the new identity in r.Identity instead, and the
+// file's outdated cluster id in r.Overrides. As long as the file has that id, identity returns r.Identity.
 func (r Record) identity(file Identity) Identity {
 	if file != (Identity{}) && file.Cluster == r.Overrides {
 		return r.Identity
@@ -87,14 +88,14 @@ func (o objects) identity(ctx context.Context) (Identity, Record, error) {
 	return r.identity(file), r, err
 }
 
-// maxConflicts bounds the attempts of one update.
+// maxConflicts is how many times updateRecord tries to write the Record before it gives up because of conflicts.
 const maxConflicts = 10
 
 // updateRecord reads the Record, lets the callback change it, and writes it back. After a conflict it starts over, so
 // the callback may run several times.
 //
-// A write whose response was lost can succeed and still end in a conflict. So the callback may receive a Record that
-// already contains its change.
+// The callback may receive a Record that already contains its change. That happens if a write succeeds but its response
+// is lost: the retry of that write then fails with a conflict.
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record
@@ -142,7 +143,7 @@ type Machine struct {
 	Members map[string]MemberEntry `json:"members,omitempty"` // the member list as this node knows it; List is its version
 }
 
-// MemberEntry is a member's data directory id and state in the member list.
+// MemberEntry holds two things that the member list records about a member: its data directory id and its state.
 type MemberEntry struct {
 	Disk  string           `json:"disk,omitempty"`
 	State membership.State `json:"state"`

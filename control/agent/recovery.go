@@ -44,12 +44,14 @@ type Recovery struct {
 const (
 	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout limits how long a recovery waits for an agent to act. If the agent must first notice a change, the
-	// recovery waits Options.Interval longer, because an idle agent polls only that often.
+	// agentTimeout limits how long a recovery waits for an agent to act. Where the agent first has to find out that
+	// there is something to do, the recovery adds Options.Interval. That is the time between the polls of an idle
+	// agent.
 	agentTimeout = 3 * time.Minute
-	// gracePolls limits the wait for nodes that a recovery can proceed without: those declared lost (Request.Without)
-	// and those whose data directory was copied (Request.Also). Such a node may still be running, so the recovery gives
-	// it this many polling intervals (Options.Busy) to stop, and then continues.
+	// gracePolls is how many polling intervals (Options.Busy) a recovery waits for a node to stop, if it can proceed
+	// without that node. This applies to nodes that the operator has declared lost (Request.Without), and to nodes
+	// whose data directory was copied (Request.Also). The recovery waits at all because such a node may still be
+	// running.
 	gracePolls = 6
 	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout because it must also run
 	// when the recovery's context was canceled, for example by Ctrl-C.
@@ -58,8 +60,9 @@ const (
 
 // Run executes a recovery request, and waits until this node serves. It can be called again after a crash.
 //
-// If building the new data directory fails, Run puts the old one back and lets the old nodes start again. It does not
-// do so if the recovery has already changed the object store, because the old nodes could not start on it.
+// If building the new data directory fails, Run normally undoes the recovery: it puts the old directory back and lets
+// the old nodes start again. But if the recovery has already changed the object store, Run undoes nothing, because the
+// old nodes could not start on that store.
 func (r *Recovery) Run(ctx context.Context, request Request) error {
 	if err := r.exclusively(ctx, func() error { return r.replace(ctx, request) }); err != nil {
 		return err
@@ -76,8 +79,8 @@ func (r *Recovery) Run(ctx context.Context, request Request) error {
 	return nil
 }
 
-// Cancel abandons an interrupted recovery. To cancel a recovery that was started on another machine, which is now lost,
-// include that machine's node id in without.
+// Cancel abandons an interrupted recovery. The without argument lists the nodes that the operator declares lost. A
+// recovery that was started on another machine can be canceled only if that machine's node is in the list.
 func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 	return r.exclusively(ctx, func() error {
 		j, err := r.Data.Journal()
@@ -312,7 +315,8 @@ func (r *Recovery) undo(ctx context.Context, j datadir.Journal) error {
 	return nil
 }
 
-// finish publishes the new cluster, and moves the newly built contents into the data directory.
+// finish announces the new cluster to the other agents (see publish). It then moves the new contents from the scratch
+// directory into the data directory.
 func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	if j.Stage == datadir.Built {
 		if err := r.publish(ctx, j); err != nil {

@@ -38,8 +38,9 @@ const (
 	StoreHasData
 )
 
-// recovering returns the step that a recovery requires, or nil. It keeps the node stopped while a recovery runs, and
-// afterwards sets the old cluster's data directory aside.
+// recovering returns the step that this agent must take because of a recovery (see Recovery), or nil. While a recovery
+// runs, the agent keeps its node stopped. Afterwards, it moves the old cluster's files into a subdirectory of the data
+// directory.
 func recovering(v View) *Step {
 	switch pending := v.Record.Pending; {
 	case v.Journal.Stage == datadir.Retiring:
@@ -56,10 +57,9 @@ func recovering(v View) *Step {
 	return nil
 }
 
-// mayBootstrap reports whether this node might be about to create a new, empty cluster. Both of these must hold:
+// mayBootstrap reports whether this node is a candidate to create a new, empty cluster. Both of these must hold:
 //   - its data directory has an id, but has held no streams and belongs to no cluster;
-//   - identity.json chooses this directory for the bootstrap. If that file does not exist yet, it suffices that no
-//     other node has data.
+//   - identity.json names this directory for the bootstrap, or that file does not exist yet and no other node has data.
 func (v View) mayBootstrap() bool {
 	d := v.Directory
 	if d.Disk == "" || d.HasData || d.Cluster != "" {
@@ -71,8 +71,9 @@ func (v View) mayBootstrap() bool {
 // occupied keeps this node from bootstrapping a new cluster on an object store that a former cluster has claimed. The
 // new cluster's nodes would refuse such a store.
 //
-// If the former cluster has left data there, occupied raises an alarm. If it has left none, the node that was chosen to
-// bootstrap gets a Vacate step, which moves the former cluster's objects aside.
+// If the former cluster has left streams or backups there, occupied raises an alarm. If it has only claimed the store,
+// occupied returns a Vacate step, but only on the node that identity.json names for the bootstrap. That step moves the
+// former cluster's objects to another location.
 func occupied(v View) *Step {
 	switch {
 	case !v.mayBootstrap():
@@ -148,10 +149,11 @@ func (o *Options) dropPlan() error {
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves what the reversible method needs to tell whether the recovery has changed the object store. Call it
-// before the first change. It fills in two fields of the pending Attempt:
-//   - Store is set now, to the result of Builder.StoreIdentity, unless an earlier attempt has already set it.
-//   - Retired is set later by the returned function, which is the onRetire callback for Builder.Build.
+// recordStore saves the current state of the object store in the pending Attempt. From this, the reversible method can
+// later tell whether the recovery has changed the store. Call recordStore before the first change.
+//
+// It sets Attempt.Store to the result of Builder.StoreIdentity, unless an earlier attempt has already set that field.
+// It returns the onRetire callback for Builder.Build. That callback sets Attempt.Retired.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {
@@ -183,15 +185,15 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 }
 
 // owns reports whether the pending recovery attempt belongs to this machine. It does if this node started the attempt,
-// or if the progress file in the local data directory (j) has the attempt's id. The undo method cancels an attempt only
-// if it belongs to this machine.
+// or if the attempt's id is in j, the Journal file of the local data directory. The undo method cancels only an attempt
+// that belongs to this machine.
 func (r *Recovery) owns(j datadir.Journal, pending Attempt) bool {
 	return pending.ID == j.Attempt || pending.Node == r.Node
 }
 
-// reversible returns nil if the recovery can be undone safely. It returns an error if the recovery has given the object
-// store to the new cluster or has moved the old objects, because the old nodes could not start on that store. It also
-// returns an error if it cannot check this.
+// reversible returns nil if the recovery can be undone safely. That is no longer possible once the new cluster has
+// taken over the object store, or the old cluster's objects have been moved. The old nodes could then not start on that
+// store. reversible returns an error in these cases, and also if it cannot check them.
 func (r *Recovery) reversible(ctx context.Context, j datadir.Journal) error {
 	_, record, err := r.objects().identity(ctx)
 	pending := record.Pending

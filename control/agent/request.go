@@ -109,9 +109,9 @@ func (r Request) check(v View) error {
 	return nil
 }
 
-// mayTakeOver returns an error if the given node must not start a recovery, because another node has one under way. Two
-// machines must not recover at once, because each would lock the other out. To take over anyway, the operator declares
-// the other node lost (Request.Without).
+// mayTakeOver returns an error if the given node must not start a recovery, because another node has one under way
+// (pending). Only one machine may run a recovery at a time, or each would lock the other out. The operator can take the
+// recovery over by declaring the other node lost (Request.Without).
 func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil
@@ -135,8 +135,10 @@ func (r Request) checkSurvivors(v View) error {
 		"or add --without %s if that data is lost", nodes(others), strings.Join(others, ","))
 }
 
-// hasOwnData reports whether this machine's data directory has usable data: it has held streams, its cluster was not
-// replaced by an earlier recovery, and the request does not abandon it.
+// hasOwnData reports whether this machine's data directory has data that the recovery can use. All of these must hold:
+//   - the directory has held streams;
+//   - no earlier recovery has replaced its cluster;
+//   - the request does not declare this node lost (Request.Without).
 func (r Request) hasOwnData(v View) bool {
 	return v.Directory.HasData && !v.Record.replaces(v.Directory.Cluster) && !slices.Contains(r.Without, v.Node)
 }
@@ -152,7 +154,8 @@ func (r Request) awaited(v View) []string {
 	})
 }
 
-// survivors lists the other nodes that last reported a directory with data. Their machines may be gone.
+// survivors returns the other nodes whose latest report says that their data directory has held streams. It leaves out
+// nodes of clusters that a recovery has replaced. A report outlives its machine, so these machines may no longer exist.
 func (v View) survivors() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Machines)), func(id string) bool {
 		m := v.Machines[id]

@@ -27,7 +27,7 @@ type Wanted struct {
 	Edges   string          `json:"edges,omitempty"`  // name of the secret that the edges' certificate is written to
 }
 
-// Program locates an ursula binary. If URL is empty, the installed binary stays.
+// Program says where to download the ursula binary. If URL is empty, the agent keeps the binary that is installed.
 type Program struct {
 	URL    string `json:"url"` // s3://BUCKET/KEY, https://... or file:/PATH
 	SHA256 string `json:"sha256"`
@@ -129,7 +129,7 @@ func (s *Settings) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// validate rejects the settings that each machine's agent sets itself.
+// validate returns an error if s contains a setting that each agent must choose for its own machine.
 func (s Settings) validate() error {
 	for _, key := range []string{"admin-listen", "data", "node-id", "peers"} {
 		if _, given := s[key]; given {

@@ -178,9 +178,9 @@ type amounts [4]float64
 // kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns a threshold for each kind of load. A node's deviation is normally (actual - target) / target. If
-// the target is below the threshold, the difference is divided by the threshold instead, which makes the deviation
-// smaller.
+// minShares returns, for each kind of load, the smallest divisor that is used to compute a node's deviation. The
+// deviation is (actual - target) / max(target, divisor). So with a small target, a large relative difference still
+// counts as a small deviation.
 //
 // This keeps small loads from causing moves. With fewer than 2,500 streams per node, for example, chance alone makes
 // the nodes differ by more than the tolerance.
@@ -211,9 +211,9 @@ func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	return cost
 }
 
-// moveCost computes how a move from one given node to another affects their balance. For each kind of load, moving an
-// amount x changes the sum of their squared deviations by linear*x + square*x*x. The coefficients depend only on the
-// two nodes, so they are computed once and reused for every group that could move.
+// moveCost holds the coefficients that say how moving load from one given node to another affects their balance. For
+// each kind of load, moving an amount x changes the sum of the two nodes' squared deviations by linear*x + square*x*x.
+// The coefficients depend only on the two nodes, so they are computed once and reused for every group that could move.
 type moveCost struct {
 	linear, square amounts // coefficients of the moved amount and of its square
 	parts          amounts // converts an amount to a fraction of the receiver's target
@@ -238,8 +238,8 @@ func (w *moveCost) cost(of *amounts) (cost float64) {
 	return cost
 }
 
-// size reduces a load to one number. It expresses each kind of load as a fraction of the receiving node's target, and
-// returns the Euclidean norm of these fractions.
+// size summarizes all kinds of a load in one number. It expresses each kind as a fraction of the receiving node's
+// target, and returns the Euclidean norm of these fractions.
 func (w *moveCost) size(of *amounts) (size float64) {
 	for kind, amount := range of {
 		part := amount * w.parts[kind]
@@ -291,8 +291,9 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns, for each node, the fraction of all groups of which it should hold a replica. For example, with 3
-// replicas per group on 6 nodes, that fraction is 0.5. zones[i] is the zone number of node i.
+// shares returns one fraction for each node: the number of replicas that the node should hold, divided by the number of
+// groups. For example, with 3 replicas per group on 6 nodes, it is 0.5. zones[i] is the zone number of node i. (This is
+// unrelated to a group's share of slots.)
 //
 // A group's replicas are spread evenly over the zones first, and only then over the nodes. So if the zones differ much
 // in size, the nodes in small zones get larger fractions.

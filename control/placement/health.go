@@ -49,7 +49,7 @@ type Certificate struct {
 // Late reports whether checkpoints are overdue.
 func (h Health) Late() bool { return h.LagLimit > 0 && h.Lag > h.LagLimit }
 
-// Stored describes how far the object store is up to date with a group's changes, as a position in the group's log.
+// Stored says which of a group's changes have been written to the object store.
 type Stored struct {
 	Index  uint64 `json:"index"`            // all changes up to this log index are stored
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
@@ -58,8 +58,9 @@ type Stored struct {
 // Avoided reports whether a member should not be made a leader because its access to the shared object store is failing
 // or has only just recovered.
 //
-// The result is false for a member that keeps cold objects on its own disk instead of in a shared store. A failure of
-// that local store matters less, because such a leader also writes the objects to the other members' disks.
+// The result is always false for a member that keeps cold objects on its own disk instead of in a shared store. When
+// such a member leads, it also writes the objects to the other members' disks. So a failure of its own store matters
+// less.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
@@ -83,11 +84,11 @@ func (p *movePlanner) handOff() {
 	}
 }
 
-// storeMayWork guesses whether the object store works for members that run an earlier release, and so do not report the
-// store's state. Moving leaderships to such a member is pointless if the store is down for everyone. So the result is
+// storeMayWork guesses whether the object store works for members that do not report its state, because they run an
+// earlier release. Moving leaderships to such a member is pointless if the store is down for everyone. So the result is
 // true only in two cases:
 //   - some member has verified that the store works;
-//   - at most one member reports the store's state, so nothing shows that a failure affects other members too.
+//   - at most one member reports the store's state, so a reported failure may be that member's own problem.
 func (p *movePlanner) storeMayWork() bool {
 	reporting := 0
 	for _, m := range p.Members {
@@ -115,8 +116,8 @@ func (s Status) NeedsStoreCheck() bool {
 // LockedOut reports whether the member's access to its shared object store has been failing ever since its process
 // started.
 //
-// A process keeps Cold.Unseen above 0 until it has been able to write to the store. So if the store is failing and
-// Cold.Unseen is 0, the store did work earlier, and the member is not locked out.
+// Cold.Unseen tells whether the store has ever worked for this process: it stays above 0 until the process has been
+// able to write to the store. So a member whose store is failing, but whose Cold.Unseen is 0, is not locked out.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

@@ -128,9 +128,10 @@ func (b *leaderBalancer) step() bool {
 
 func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
-// chain searches for leadership transfers that take one leadership off the given member. The result is a list of
-// members, each of which transfers one group to the next. The last member currently leads at least two groups fewer
-// than the first. The result is nil if there is no such list.
+// chain searches for a sequence of leadership transfers after which the given member leads one group fewer. The result
+// is a list of members that starts with the given one. Each member in it transfers one group to the next, so only the
+// last one ends up leading more groups. That member must currently lead at least two groups fewer than the first. The
+// result is nil if there is no such list.
 //
 // The search is breadth-first, so the list is as short as possible. Among equally short lists it picks the one whose
 // last member leads the fewest groups.
@@ -169,8 +170,8 @@ func chain(before map[int]int, to int) []int {
 	return way
 }
 
-// hasGroup reports whether a leadership can be transferred from one member (from) to another (to). That requires a
-// group that the first leads, that the second could lead, and that has no planned transfer yet.
+// hasGroup reports whether one member (from) leads a group that another member (to) could lead instead. Groups that
+// already have a planned transfer do not count.
 func (b *leaderBalancer) hasGroup(from, to int) bool {
 	left := b.groups[from][to]
 	for len(left) > 0 && b.moved[left[0].ID] {

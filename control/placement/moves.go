@@ -159,10 +159,10 @@ func (p *movePlanner) placed(g Group) bool {
 }
 
 // changeGroup plans one change of the group's Raft configuration. It takes the first of these that applies:
-//  1. remove an unwanted learner or an unwanted unreachable voter (but see mayReturn);
+//  1. remove an unwanted learner, or an unwanted voter that is unreachable (mayReturn describes an exception);
 //  2. promote a learner that has caught up;
-//  3. add a missing member as a learner;
-//  4. remove an unwanted reachable voter, whose replacement is a voter by now.
+//  3. add a member of the target replica set as a learner;
+//  4. remove an unwanted voter that is reachable, once all members of the target replica set are voters.
 //
 // "Unwanted" means outside the target replica set. This order never reduces the number of failures that the group
 // tolerates.
@@ -174,9 +174,9 @@ func (p *movePlanner) changeGroup(g Group) {
 	}
 }
 
-// removeNonVoting plans to remove a member that is outside the group's target replica set, and is either a learner or
-// an unreachable voter. Such a member does not help to reach a quorum at the moment, so it can go before other changes
-// are made.
+// removeNonVoting plans to remove a member that is outside the group's target replica set and casts no vote at the
+// moment. That is either a learner or an unreachable voter. Such a member does not help to reach a quorum, so it can be
+// removed before other changes are made.
 func (p *movePlanner) removeNonVoting(g Group) bool {
 	for _, id := range slices.Concat(g.Voters, g.Learners) {
 		m := p.member(id)
@@ -192,9 +192,9 @@ func (p *movePlanner) removeNonVoting(g Group) bool {
 // mayReturn reports whether an unreachable voter should stay in the group until its replacement has become a voter. The
 // member may only be restarting.
 //
-// With an odd number of voters, removing it early gains nothing, because the quorum does not shrink. For example, a
-// group of three voters needs two votes, and so does a group of two. The removal also adds a risk: with two voters
-// left, the loss of either disk would stop the group for good.
+// With an odd number of voters, removing the member early gains nothing, because the quorum does not shrink. For
+// example, a group of three voters needs two votes, and so does a group of two. The removal also adds a risk: with two
+// voters left, the loss of either voter's disk would stop the group for good.
 func (p *movePlanner) mayReturn(g Group, m Member) bool {
 	return g.votes(m.ID) && m.stays() && len(g.Voters)%2 == 1 && p.lacksVoter(g)
 }
@@ -225,8 +225,9 @@ func (p *movePlanner) promote(g Group) bool {
 // A group should not have two joining voters. When a leader copies a new cold object to the other members, it does not
 // wait for the joining ones. So two joining voters could form a majority that lacks the newest objects.
 //
-// The learner does not wait for every joining voter, but only for one that is reachable and has a lower id. Without the
-// order by id, two joining members could each be a voter in one group, and wait for each other in the other.
+// The learner waits only for a joining voter that is reachable and has a lower id. Comparing ids prevents a deadlock.
+// Suppose that A and B are both joining. A votes in one group, where B is a learner, and B votes in another, where A is
+// a learner. If each waited for the other, neither would ever finish joining.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)

@@ -28,8 +28,9 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Initial calls First with the number of replicas per group that the initial members are configured for. If their
-// configuration puts every group on every member, it returns the zero Placement instead.
+// Initial returns the first placement of a cluster (see First). It takes the number of replicas per group from the
+// configuration of the initial members. If that configuration puts every group on every member, it returns the zero
+// Placement.
 func Initial(founders []membership.Founder, groups int) Placement {
 	replicas, some := membership.Spread(founders)
 	if !some {
@@ -45,8 +46,8 @@ func Initial(founders []membership.Founder, groups int) Placement {
 // First returns the first placement of a cluster, which spreads the groups evenly over the initial members. The result
 // does not depend on the order of the ids, so all initial members compute the same one.
 //
-// If there are no more initial members than replicas per group, every member holds every group. The result is then the
-// zero Placement, which has that meaning and need not be stored.
+// If the number of initial members is at most the number of replicas per group, every member holds every group. First
+// then returns the zero Placement, which means exactly that and need not be stored.
 func First(founders []string, groups, replicas int) Placement {
 	if len(founders) <= replicas {
 		return Placement{}

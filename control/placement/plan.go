@@ -10,9 +10,9 @@ import (
 // Plan returns the next placement, and its changes with their reasons. If nothing needs to change, it returns the
 // current placement.
 //
-// Plan changes a replica set by one node at a time, and normally waits until the group's voters match the set before it
-// changes the set again (see canExchange). So most nodes in a replica set are always voters of the group. This means
-// that they know who leads the group.
+// Plan changes a replica set by one node at a time. It normally waits until the group's voters match the set before it
+// changes the set again (see canExchange). So most nodes in a replica set are always voters of the group, and know who
+// leads it. Other nodes and edges can therefore find the leader by asking the nodes in the set.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -48,9 +48,9 @@ func Extend(v Input, current Placement) Placement {
 	return current
 }
 
-// initialSets returns the replica sets to start from when a cluster stops keeping every group on every member. Each
-// group's set consists of its current voters. The result is nil if every group should stay on every member, or if some
-// group's voters are unknown.
+// initialSets returns a cluster's first replica sets. They are needed when the cluster changes from having every group
+// on every member to having each group on only some members. Each group's set consists of its current voters. The
+// result is nil if every group should stay on every member, or if some group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
@@ -67,9 +67,9 @@ func (v Input) initialSets() (initialSets [][]string) {
 	return initialSets
 }
 
-// appendSets takes replica sets, indexed by group id, and appends a set for each further group, such as the child of a
-// split. A new set consists of the group's current voters, except those that are still joining the cluster. appendSets
-// stops at the first group for which it knows no such voters.
+// appendSets extends the given replica sets, which are indexed by group id. It appends a set for each group that has
+// none yet, such as the child of a split. The new set consists of the group's current voters, without those that are
+// still joining the cluster. If that leaves no known voter for a group, appendSets stops before that group.
 func (v Input) appendSets(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {
@@ -283,8 +283,9 @@ func (p *planner) do(x exchange, why string) {
 //
 // Normally the previous change must be complete, which means that the group's voters are exactly the nodes of the set.
 //
-// But a newly added node may fail before it becomes a voter, and that change would then never complete. So a node that
-// is not a voter yet may be removed from the set, provided that all other nodes of the set are voters.
+// There is one exception, because a node may fail after it was added to the set and before it became a voter. Waiting
+// for it would block the group forever. So a node that is not a voter yet may be removed from the set, provided that
+// all other nodes of the set are voters.
 func (p *planner) canExchange(g, out int) bool {
 	group := &p.groups[g]
 	for _, n := range group.nodes {

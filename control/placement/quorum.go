@@ -8,9 +8,9 @@ import (
 	"ursula/control/membership"
 )
 
-// Startup tracks a member that has just started, until that member is a caught-up voter of its groups. Before that, the
-// member is running but does not help its groups to reach a quorum. It must not be reported as ready yet, because the
-// cluster still tolerates one failure less than it appears to.
+// Startup tracks a member that has just started, until that member is a caught-up voter of its groups. Until then, the
+// member must not be reported as ready. It is running, but does not help its groups to reach a quorum, so they can
+// tolerate one failure fewer than the number of running members suggests.
 type Startup struct {
 	Member  string
 	NewDisk bool // it started with an empty directory, perhaps in place of a lost replica of any group
@@ -21,8 +21,8 @@ type Startup struct {
 // Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
 // replicas argument is the minimum number of voters per group.
 //
-// Call Pending with each new view until it returns "". Once a view has shown the member as caught up in a group, that
-// group counts as caught up in all later calls. So no single view has to show the member as caught up in all groups.
+// Call Pending with each new view until it returns "". Pending remembers the groups in which any view has shown the
+// member as caught up. So the member need not be caught up in all its groups at the same moment.
 func (s *Startup) Pending(v View, replicas int, l Limits) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
@@ -81,7 +81,8 @@ func (v View) RolloutBlocked(from string, l Limits) string {
 	return ""
 }
 
-// needs reports whether the group depends on the given voter: without it, the caught-up voters would not be a majority.
+// needs reports whether the group depends on the given voter. It does if the other voters that have caught up are too
+// few to form a majority.
 func (g Group) needs(id string, l Limits) bool {
 	others := 0
 	for _, voter := range g.Voters {

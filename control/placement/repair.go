@@ -7,8 +7,10 @@ import (
 	"ursula/control/membership"
 )
 
-// repair plans the most urgent change of a group's replica set: replacing a node that is leaving or gone,
-// correcting the number of replicas, or spreading them over more zones.
+// repair plans at most one change of a group's replica set. In order of urgency, the change can:
+//   - replace or remove a node that should hold no replicas, such as one that is leaving or has long been unreachable;
+//   - correct the number of replicas;
+//   - spread the replicas over more zones.
 func (p *planner) repair(g int) {
 	var kept, lost []int
 	for _, n := range p.groups[g].nodes {
@@ -68,9 +70,9 @@ func (p *planner) leaving(nodes []int) []int {
 // choose plans the best change of a group's replica set. It tries every way to remove one node of the first list (out)
 // and add one node of the second list (in). To remove no node or add none, pass a list that holds only noIndex.
 //
-// crowdingLimit keeps the replicas spread over zones. A change is allowed only if its crowding (the increase in the
-// number of replica pairs that share a zone) is below the limit. So a limit of 1 forbids making the spread worse, and a
-// limit of 0 requires improving it.
+// crowdingLimit keeps the replicas spread over zones. The crowding of a change is how many more pairs of replicas share
+// a zone after it than before. A change is allowed only if its crowding is below crowdingLimit. So a limit of 1 forbids
+// making the spread worse, and a limit of 0 requires improving it.
 func (p *planner) choose(g int, out, in []int, crowdingLimit int, why func(exchange) string) {
 	best := exchange{crowding: crowdingLimit}
 	for _, o := range out {

@@ -115,8 +115,8 @@ func DecodeReport(data []byte) (Report, error) {
 	return r.Report, nil
 }
 
-// Cold describes whether a node has access to all cold objects, either as copies on its own disk or in a shared object
-// store. The zero value means that it has all of them on its own disk.
+// Cold describes whether a node has access to all the cold objects that it needs. A node either keeps copies on its own
+// disk or uses a shared object store. The zero value describes a node that keeps its own copies and lacks none.
 type Cold struct {
 	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet; all, until a shared store is writable
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks

@@ -61,8 +61,8 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate returns a reason to split the group if it is group 0 and the placement has replica sets. Otherwise it
-// returns "".
+// separate decides whether to split a group in order to separate the cluster's metadata from streams. That applies only
+// to group 0, and only if the placement has replica sets. It returns the reason for the split, or "" for no split.
 //
 // This split moves all slots of group 0 to the child. Group 0 then has no streams, and holds only cluster metadata such
 // as the member list.
@@ -86,9 +86,10 @@ func tooLarge(g GroupLoad) string {
 // tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
 // That function returns the reason for the split, or "" for none.
 //
-// The cluster should have v.PerNode groups for each node, all with the same number of slots. A group is split if it has
-// over 10% more slots than that number, which typically happens after nodes were added. Groups are of similar size, so
-// they all pass this limit together, and the number of groups doubles.
+// The cluster should have v.PerNode groups for each node. Dividing all slots evenly among that many groups gives the
+// ideal number of slots per group. A group is split if it exceeds the ideal by more than 10%, which typically happens
+// after nodes were added. Groups are of similar size, so they all pass this limit together, and the number of groups
+// doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {

@@ -45,7 +45,7 @@ type Group struct {
 	Stored   Stored   // as reported by the leader
 	Slots    int      // number of slots that the group owns; 0 if it holds no streams
 	Into     uint32   // the child group of a split in progress, 0 for none
-	// LeaderReported is true if Leader returned a report in which it claims the leadership.
+	// LeaderReported is true if the member in the Leader field has itself reported that it leads the group.
 	LeaderReported bool
 	// Settled is true if the leader reported that Voters and Learners are committed. Every later leader then starts
 	// from the same configuration.
@@ -72,9 +72,9 @@ type View struct {
 	Splitting bool      // a split is in progress
 }
 
-// wants reports whether the member should be a voter of the group. If the placement has replica sets, they alone
-// decide, even for a member that is leaving the cluster. Such a member stays in a set until the planner removes it,
-// because there may be no replacement for it yet.
+// wants reports whether the member should be a voter of the group. Without replica sets, that is every member that is
+// not leaving the cluster. With replica sets, it is every member in the group's set, even one that is leaving. A
+// leaving member stays in the set until the planner removes it, because there may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -83,8 +83,8 @@ func (v View) wants(g Group, m Member) bool {
 }
 
 // Limits bound how many moves (Raft configuration changes and leadership transfers) run at once, so that the nodes are
-// not overloaded. The limits apply to each leading node separately, so that a stuck node cannot block the moves of
-// other nodes.
+// not overloaded. A move counts against the node that leads its group. Each node has its own count, so that a stuck
+// node cannot block the moves of other nodes.
 type Limits struct {
 	Lag       uint64 // entries that a member may be behind and still count as caught up
 	Changes   int    // concurrent configuration changes
@@ -105,8 +105,8 @@ func (v View) member(id string) Member {
 	return Member{ID: id, State: membership.Leaving}
 }
 
-// Unserved returns the groups that this node cannot serve: no reachable member claims to lead them, or the local
-// replica does not follow the member that does.
+// Unserved returns the groups that this node cannot serve. A group is unserved if no reachable member reports that it
+// leads the group. It is also unserved if this node has a replica of it that knows a different leader, or none.
 func (v View) Unserved(own []Replica) (groups []uint32) {
 	follows := make(map[uint32]string, len(own))
 	for _, o := range own {
@@ -240,11 +240,11 @@ func (s Slots) splitting() bool {
 	return slices.ContainsFunc(s.Into, func(group uint32) bool { return group != 0 })
 }
 
-// groups returns the current number of groups in the cluster, which splits may have raised above initialCount. It
-// counts up to the highest group that appears in the slot assignment (s), the local replicas or the reports.
+// groups returns the current number of groups in the cluster, which splits may have raised above initialCount. Groups
+// are numbered from 0, so that is one more than the highest group id in s, the local replicas or the reports.
 //
-// During a split, the slot assignment already lists the child, which may not exist yet. So that child counts only once
-// a local replica or a report shows it.
+// During a split, s already lists the child, which may not exist yet. So the child counts only once a local replica or
+// a report shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {

@@ -132,8 +132,9 @@ func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err erro
 	return err
 }
 
-// recordBoot saves the boot id of the process to stop. The id differs for each process, so a resumed plan cannot stop
-// the restarted node a second time.
+// recordBoot saves in the plan the boot id of the process to stop, unless the plan already has one. Every process has a
+// different boot id, and only the process with the saved id is ever stopped. So a plan that is resumed after the node's
+// restart does not stop the node again.
 func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
 	if n.Boot != "" {
 		return nil

@@ -37,7 +37,7 @@ type Node struct {
 	Boot string `json:"boot,omitempty"`
 }
 
-// Step is one step of one node.
+// Step is one action on one node, such as draining or stopping it.
 type Step struct {
 	Node string `json:"node"`
 	Do   Verb   `json:"do"`

@@ -22,8 +22,9 @@ type backupWriter struct {
 	kick        func()
 }
 
-// backUp takes the next step for each of a group's backups. It writes the group's part of a new backup, and deletes the
-// part of a backup that is marked as Gone. It returns false if a step failed or the term has changed.
+// backUp takes the next step for each backup that has a note in the group. For a new backup, it writes the group's
+// part. For a backup that is being deleted (BackupNote.Gone), it deletes the part. It returns false if a step failed or
+// the Raft term has changed.
 func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	for _, n := range r.Backups() {
 		if n.To != 0 && !n.Gone || n.Name == "" {
@@ -52,9 +53,9 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// backUpTo writes the group's part of a backup. The first result is an object number: the part needs no object with a
-// higher number. That result is 0 after a failure. The second result describes the objects that the part needs but that
-// are missing from the store.
+// backUpTo writes the group's part of a backup. It returns an upper bound for the numbers of the objects that the part
+// needs (see BackupNote.To), or 0 if it failed. It also returns a description of any objects that the part needs but
+// that are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
@@ -82,7 +83,9 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	return part.To, part.BackupDamage
 }
 
-// unknownVersion matches no real version of a group's metadata entries, which forces the next checkpoint to write them.
+// unknownVersion differs from every real version of a group's metadata entries. A checkpoint writes these entries only
+// if their version differs from the last one written (published.metadata). Setting that field to unknownVersion
+// therefore forces the next checkpoint to write them.
 const unknownVersion = ^uint64(0)
 
 // checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint references but that

@@ -32,8 +32,8 @@ func (n BackupNote) Entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: BackupNotes + n.Name, Value: value}
 }
 
-// Command returns a command that writes the given metadata entry, to replace or remove the note n. It is a
-// compare-and-set: the command fails if the stored entry's version is no longer n.Version.
+// Command returns a command that replaces or removes the stored note n. The entry argument is the write to make. The
+// command is a compare-and-set: it fails if the note's stored version is no longer n.Version.
 func (n BackupNote) Command(entry stream.MetadataSet) *stream.Command {
 	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: entry.Key, Version: n.Version}}, Sets: []stream.MetadataSet{entry},
@@ -47,17 +47,17 @@ func ReadBackupNote(value []byte, version uint64) (n BackupNote, err error) {
 	return n, err
 }
 
-// BackupReader reads the backup notes in a group's state. The flusher asks for them several times in each iteration of
-// its loop, so BackupReader caches the decoded notes until they change. It is safe for concurrent use.
+// BackupReader reads the backup notes in a group's state. It caches the decoded notes until they change, because the
+// Flusher needs them several times in each iteration of its loop. It is safe for concurrent use.
 type BackupReader struct {
 	mu     sync.Mutex
 	values [][]byte     // encoded notes, as of the last call
 	notes  []BackupNote // decoded from values
 }
 
-// Notes returns a state's backup notes. If a note cannot be decoded, Notes returns a zero note in its place. That is
-// the safe choice: a zero note looks like a backup that is not written yet, and no object is deleted while there is
-// such a backup.
+// Notes returns the backup notes in a group's state (m). In place of a note that cannot be decoded, it returns a zero
+// note. That is safe, because a zero note stands for a backup whose part is not written yet. While a group has such a
+// backup, it deletes no object.
 func (r *BackupReader) Notes(m *stream.Machine) (notes []BackupNote) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,7 +23,8 @@ type backupPin struct {
 	err    error           // why the last attempt failed
 }
 
-// backupPins decides which of a group's unreferenced objects must not be deleted, because a named backup may need them.
+// backupPins knows which cold objects a group's named backups may need. The group must not delete these objects, even
+// if its state no longer references them.
 type backupPins struct {
 	notes []BackupNote
 	read  map[manifest.BackupID]*backupPin
@@ -40,8 +41,9 @@ func (p backupPins) keeps(key string) bool {
 // keptBy reports whether the backup with note n may need the object with the given key. The answer depends on what is
 // known about the backup:
 //   - While the group's part of the backup is not written yet, the backup may need any object.
-//   - Once the part is written, the backup may need any object numbered up to n.To.
-//   - Once this leader has read the backup, the exact objects are known.
+//   - Once the part is written, the note has an upper bound for the numbers of its objects (n.To). The backup may need
+//     any object up to that number.
+//   - Once this leader has read the backup, it knows exactly which objects are needed.
 func (p backupPins) keptBy(n BackupNote, key string) bool {
 	if n.To == 0 {
 		return true
@@ -83,9 +85,9 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 // Until the leader has read a backup, it keeps every object that the backup might need. Reading shows which objects the
 // backup really needs. So a backup is worth reading only while it blocks the deletion of some object.
 //
-// The first read waits for the grace period, because the backup can still change until then. A former leader that runs
-// release 0.2 may overwrite the group's part with an earlier root. That root needs different objects, which the current
-// leader would not keep if it had already read the backup.
+// The first read is delayed by Manifest.Grace, because the backup can still change during that time. A former leader
+// that runs release 0.2 may overwrite the group's part with an earlier root, which needs different objects. If the
+// current leader had read the backup before that, it would not keep those objects.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -140,8 +142,9 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 }
 
 // hasOnlyLiveDigests checks that a group's part of a backup leaks no deleted bytes through its digests. Each stream
-// entry has a digest, which holds up to 63 of the stream's last bytes in clear text. The result is false if, according
-// to the given state, any of those bytes have since been deleted or trimmed. It is also false after an error.
+// entry stores the state of a running SHA-256 hash. That state includes up to 63 of the stream's last bytes in clear
+// text, because SHA-256 buffers an incomplete block. The result is false if the given state of the group shows that any
+// of those bytes have since been deleted or trimmed. It is also false after an error.
 //
 // Each of the part's tables is read separately. A merged read would return only each stream's newest entry, although
 // the older entries are still stored.
@@ -171,8 +174,8 @@ func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, gro
 
 var errIncomplete = errors.New("the store does not have all parts of the backup")
 
-// backupParts caches the parts of the most recently read backup, because a node's groups ask for the same backup one
-// after another. Only the current background task uses it.
+// backupParts caches the parts of the most recently read backup. Each group that this node leads needs the same parts,
+// and the groups are handled one after another. Only the current background task uses the cache.
 type backupParts struct {
 	id    manifest.BackupID
 	parts []*manifest.BackupPart
@@ -215,9 +218,9 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return keys, nil
 }
 
-// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots. Otherwise the
-// objects that a missing part needs could be deleted. Parts can be missing during a migration to another object store,
-// which copies them one by one.
+// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots. A missing part
+// must be an error, because the objects that it needs would look unneeded and could be deleted. Parts can be missing
+// during a migration to another object store, which copies them one by one.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil
@@ -246,8 +249,9 @@ func (c *backupParts) part(group uint32) *manifest.BackupPart {
 	return nil
 }
 
-// mayBorrow reports whether one group (the borrower) may reference objects of another group (the lender), given their
-// roots. That is possible if the borrower was split from the lender, directly or through other splits.
+// mayBorrow reports whether one group may reference cold objects that belong to another. The arguments borrower and
+// lender are the roots of these two groups. The result is true if the first group may have been split from the second,
+// directly or through other splits.
 func mayBorrow(store *manifest.Identity, borrower, lender *manifest.Root) bool {
 	if borrower.Group <= lender.Group || int(borrower.Group) < store.Groups {
 		return false

@@ -115,7 +115,8 @@ type layout struct {
 	size    uint64 // payload bytes in that object
 }
 
-// add appends a stream's unflushed bytes and returns their locations. It uploads each object as soon as it is full.
+// add packs a stream's unflushed bytes into cold objects, and returns where it put them. It uploads each object as soon
+// as that object is full.
 func (l *layout) add(ctx context.Context, s *stream.Changed) (places []stream.Extent, err error) {
 	most := l.uploads.objectBytes
 	for from := uint64(0); ; {
@@ -143,7 +144,8 @@ func (l *layout) append(c Chunk) (object, offset uint64) {
 	return l.object, offset
 }
 
-// store uploads and commits the object being filled, if there is one.
+// store uploads the object that is being filled, and commits the locations of its stream ranges to the group's state.
+// It does nothing if no object is being filled.
 func (l *layout) store(ctx context.Context) error {
 	if len(l.chunks) == 0 {
 		return nil
@@ -202,9 +204,9 @@ func ReadMetadata(ctx context.Context, b objstore.Store, root *manifest.Root) ([
 // childRootPoll is how often a group that was split checks whether its children have roots.
 const childRootPoll = time.Second
 
-// mayPublish reports whether a group may write its next root. It may have to wait after a split. The parent's next root
-// omits the slots that moved to the child, but its old root is at first the only checkpoint of the streams in those
-// slots. So the parent waits until both hold:
+// mayPublish reports whether a group may write its next root. A group that was split (the parent) may have to wait. Its
+// next root will omit the streams that moved to the child. Until the child writes a root, the parent's old root is the
+// only checkpoint of those streams. So the parent waits until both hold:
 //   - the child has its own root;
 //   - the heartbeat lists the child, so that readers can find that root.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {

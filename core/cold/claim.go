@@ -12,15 +12,16 @@ import (
 	"ursula/core/objstore"
 )
 
-// claim holds what is needed to write the manifest: the store and its identity. A node has one only after verifying
-// that the store belongs to its cluster.
+// claim holds what is needed to write the manifest: the object store and that store's identity. A node creates its
+// claim only after it has verified that the store belongs to its cluster.
 type claim struct {
 	roots objstore.Conditional
 	store manifest.Identity
 }
 
 // rootClaimer claims the roots of the groups that this node leads: it rewrites each root with the current term, which
-// fences earlier leaders. It gives up a root when a write to the manifest fails.
+// fences earlier leaders. If a write to the manifest fails, it drops the claim on that group's root. The node must then
+// claim the root again before its next write.
 type rootClaimer struct {
 	claim    *atomic.Pointer[claim]
 	puts     *storeGate
@@ -59,8 +60,8 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 // publishFailed handles a failed write to the manifest: it gives up the claim on the group's root and starts a backoff.
 //
 // It also stops the node, by calling rc.outdated, if both hold:
-//   - the error shows that another leader or cluster has taken over, or that the store has commands that this node
-//     lacks;
+//   - the error shows that another leader or cluster has taken over the manifest, or that the object store has a later
+//     state of the group than this node, or a diverged one;
 //   - Raft confirms that this node still leads in the same term.
 //
 // Such an error is normal for a node that has just lost its leadership. But if the current leader gets it, that

@@ -20,14 +20,16 @@ import (
 // because a new plan for an unchanged state rarely finds anything to compact.
 const idlePlanInterval = time.Hour
 
-// Compaction configures compaction for a Flusher that writes no checkpoints (Options.Manifest is nil).
+// Compaction holds the settings for compacting cold objects in a store without a manifest. If Options.Manifest is set,
+// these settings are ignored, and compaction uses the checkpoint interval.
 type Compaction struct {
 	Interval time.Duration // time between compaction plans for a group that changes; 0 means DefaultInterval
 	Shared   bool          // other nodes also read the objects, and this node's pins do not cover their reads
 }
 
-// movedGrace is how long an object is kept after compaction has copied its ranges elsewhere, in a store without a
-// manifest. Followers and edges may still have read plans that refer to the old object.
+// movedGrace is the longest time for which an object's deletion is delayed after compaction has copied its ranges
+// elsewhere (see keepMoved). Followers and edges may still have read plans that refer to the old object. It applies
+// only to a store without a manifest.
 const movedGrace = time.Minute
 
 func compactionOf(o *Options) Compaction {
@@ -86,8 +88,8 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 	return next
 }
 
-// frozenGroup is an immutable view of a group's state. Its pin field keeps the objects that this state references from
-// being deleted while they are read.
+// frozenGroup is an immutable view of a group's state, for use by a background task. It includes a Pin, so that the
+// objects which this state references are not deleted while the task reads them.
 type frozenGroup struct {
 	at      time.Time
 	applied uint64 // the state includes at least the commands up to this log index
@@ -148,8 +150,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// compaction.Plan always chooses stale objects first. So if this plan reads from no stale object, all readable
-		// stale objects have already been compacted.
+		// Record whether all readable stale objects have been emptied; a scrub waits for that. compaction.Plan always
+		// chooses stale objects first, so none is left if this plan reads from none.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -167,9 +169,10 @@ var errNoDiskSpace = errors.New("the disk lacks space for the entries of the str
 // limitToDiskSpace shortens a compaction plan to fit the free space on the local disk. Moving a range takes disk space,
 // because the stream's entry is rewritten in the stream index.
 //
-// A shortened plan creates a small object, which the next compaction would copy again. That is worthwhile only to
-// remove deleted bytes, so only a plan that copies from stale objects is shortened. For any other plan that does not
-// fit, or if nothing fits, the error is errNoDiskSpace.
+// A shortened plan creates a small object, which the next compaction would copy again. That cost is justified only if
+// it removes deleted bytes. So the result for a plan that does not fit depends on its source objects:
+//   - If they are stale, the plan is shortened. If not even one copy fits, the error is errNoDiskSpace.
+//   - Otherwise the error is errNoDiskSpace.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -219,8 +222,9 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 	})
 }
 
-// keepMoved delays the deletion of a compaction's source objects, because other nodes may still be reading them. It
-// does nothing if the store has a manifest, because the grace period then delays every deletion anyway.
+// keepMoved delays the deletion of the objects that a compaction has copied from, because other nodes may still be
+// reading them. It does so only if Compaction.Shared is set. A store with a manifest does not need this, because its
+// grace period delays every deletion anyway.
 func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	now := time.Now()
 	maps.DeleteFunc(r.sweep.moved, func(_ uint64, until time.Time) bool { return until.Before(now) })

@@ -12,12 +12,12 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxGap is the largest gap, in bytes, between two needed ranges of an object that are still read with one request. The
-// bytes in the gap are discarded.
+// maxGap decides whether a compaction reads two ranges of an object with one request. It does so only if at most this
+// many bytes are between them. Those bytes are read and discarded.
 const maxGap = 256 << 10
 
-// piece is one input of a compaction: a flushed range of a stream in a source object. The compaction joins adjacent
-// pieces of a stream into one output range. (This type is unrelated to the pieces of a page.)
+// piece is a flushed range of a stream that a compaction reads from an old object. Adjacent pieces of a stream become
+// one range in the new object. (This type is unrelated to the pieces in which a read response is sent.)
 type piece struct {
 	copied   int // index of the output range that the piece belongs to
 	nth      int // position among that range's pieces
@@ -94,8 +94,9 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject
 	return ranges, nil
 }
 
-// layOut prepares the reads of a compaction plan. It returns the ranges of the new object, with buffers that are not
-// filled yet. It also returns the pieces to read: each is a range in an old object, with its place in those buffers.
+// layOut prepares the reads for a compaction plan, and returns two lists:
+//   - The ranges of the new object. Each has a buffer for its bytes, which is not filled yet.
+//   - The pieces to read from the old objects (see piece). Each points to the part of a buffer that it will fill.
 func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
 	for i, c := range plan {
 		data, at := make([]byte, c.To()-c.From), c.From
@@ -133,7 +134,8 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	return nil
 }
 
-// piecesInRequest returns how many of the leading pieces to read with one request.
+// piecesInRequest returns how many pieces, counted from the start of the slice, can be read with one request. It is at
+// least 1. The pieces must be in the same object, and sorted by offset.
 func piecesInRequest(pieces []piece) int {
 	n := 1
 	for n < len(pieces) && pieces[n].offset <= pieces[n-1].end()+maxGap && pieces[n].end() <= pieces[0].offset+coldobject.MaxRead {
@@ -142,9 +144,9 @@ func piecesInRequest(pieces []piece) int {
 	return n
 }
 
-// readAround is like readPieces, but reports damage only in blocks that the pieces need. One request also reads the
-// unneeded blocks between the pieces. So if a request finds damage, readAround retries each half of the pieces
-// separately.
+// readAround is like readPieces, but tolerates damage in blocks that no piece needs. Such blocks are read too if they
+// are between the pieces of one request. So if a request finds damage, readAround splits the list of pieces in two and
+// reads each half separately, recursively. It reports damage only if a single piece cannot be read.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
 	if len(pieces) == 1 || !isLost(err) {

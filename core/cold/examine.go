@@ -19,7 +19,9 @@ const (
 	maxExamined = 64
 )
 
-// examined holds the progress and results of the daily examination, which searches a group's objects for deleted bytes.
+// examined holds the progress and results of a group's examination. An examination searches cold objects for deleted
+// bytes, so that compaction can remove them. It runs once a day, and normally covers a subset of the objects (see
+// examineDays).
 type examined struct {
 	day   int64    // day of the last examination, in days since 1970; 0 before the first
 	left  []uint64 // objects still to examine today
@@ -109,8 +111,9 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or a manifest table that is no longer in use. The
-// caller says with hasTable whether a table in this object is still in use.
+// isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint's table that is no longer in use.
+// The group's state does not know which tables are in use. So the caller sets hasTable if this object holds one that
+// is.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

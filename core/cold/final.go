@@ -26,8 +26,9 @@ const (
 
 var errUnverified = errors.New("the object store has not answered since this node started")
 
-// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. The terms map lists
-// the groups whose last leader was this node, each with the term of that leadership.
+// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. It writes one for
+// each key of the terms map. The keys are the groups whose last leader was this node, and the values are the Raft terms
+// in which it led them.
 //
 // Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final root may reference
 // objects that the group's state does not know. The next leader deletes those objects as orphans, but only after it has
@@ -121,14 +122,16 @@ func (r *replica) isFinal() bool {
 	return stopped
 }
 
-// markFinal sets next.Stopped if next is the root of the node's final checkpoint before it stops. It leaves other roots
-// unchanged.
+// markFinal adjusts the root of a node's final checkpoint, which the node writes while it stops. It sets next.Stopped.
+// For any other checkpoint it does nothing.
 //
 // It also prevents data loss if the next leader runs release 0.2. A final root may reference stream data in objects
-// that were never committed through Raft. The next leader deletes those objects as orphans, so it must first replace
-// the root with a new checkpoint. But release 0.2 skips that checkpoint if its own log index equals the root's. So if
-// the root has such objects, markFinal lowers the root's log index by one, which forces the checkpoint. The index never
-// falls below that of the previous root.
+// that were never committed through Raft. The next leader deletes those objects as orphans. That is safe only after it
+// has written a new checkpoint, which replaces this root.
+//
+// Release 0.2 skips the new checkpoint if its own log index equals the root's. So if the root has such objects,
+// markFinal lowers the root's log index by one, which forces the checkpoint. It never lowers the index below that of
+// the previous root.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

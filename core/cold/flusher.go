@@ -50,16 +50,17 @@ type Options struct {
 	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
 	ScanEvery   time.Duration // interval between scans for orphans; 0 means DefaultScanEvery
 
-	// Compress reports whether all readers of a group's objects support compression. Nil disables compression. It must
-	// not block, and may be called concurrently.
+	// Compress reports whether a group's new objects may be compressed, which requires that all their readers support
+	// compression. If the field is nil, no objects are compressed. The function must not block, and may be called
+	// concurrently.
 	Compress func(group uint32) bool
 	// Movable returns how many of a group's flushed ranges a compaction may move to a new object now. The limit
 	// protects the node's disk: each move rewrites the stream's entry in the stream index, which takes space. Nil means
 	// no limit. It may be called concurrently.
 	Movable func(group uint32) int
-	// ScrubDigests removes trimmed bytes from the digests of a group's streams. (A digest's SHA-256 state buffers up to
-	// 63 of the stream's last bytes in clear text.) If a stream's digest still holds trimmed bytes afterwards, it
-	// passes the stream's name to the callback. It runs on a background goroutine, and may be nil.
+	// ScrubDigests removes trimmed bytes from the digests of a group's streams. A digest can hold such bytes, because
+	// its SHA-256 state buffers up to 63 of the stream's last bytes in clear text. ScrubDigests calls its last argument
+	// for each stream whose digest it could not clean. ScrubDigests runs on a background goroutine, and may be nil.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())

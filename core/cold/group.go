@@ -32,13 +32,14 @@ type Group interface {
 type Publishable interface {
 	// Term is the term in which this replica leads, 0 when it does not.
 	Term() uint64
-	// Applied returns a log index such that the state includes all commands up to it.
+	// Applied returns the index of the last applied log entry, or a lower one. The state includes at least all commands
+	// up to that index.
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root in the given term. replacedID is the ID of the
-	// lineage span whose leader wrote the previous root. The implementation must pass both values to
-	// manifest.Lineage.Pin, which keeps the span of the root's new writer in the lineage.
+	// Claimed is called after this replica has claimed the group's root in the given term. The implementation must pass
+	// term and replacedID to manifest.Lineage.Pin, so that the lineage remembers who wrote the root last. replacedID
+	// identifies the leader that wrote the previous root, by the ID of its span in the lineage.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
@@ -56,8 +57,9 @@ type Publishable interface {
 	Refers(object uint64) bool
 	// Backups returns the state's notes of named backups.
 	Backups() []BackupNote
-	// NoteBackup replaces a backup's note in the state, or removes it if n.Gone is set. It fails if the stored note's
-	// version is no longer n.Version.
+	// NoteBackup stores n in the group's state, as the note that tracks a backup. If n.Gone is set, it removes that
+	// backup's note instead. The change is conditional: it fails unless the stored note still has the version
+	// n.Version.
 	NoteBackup(ctx context.Context, n BackupNote) error
 }
 
@@ -68,10 +70,11 @@ type Flushable interface {
 	// leave memory only after its stream's bytes are flushed.
 	Unflushed() int64
 
-	// Candidates returns the ranges to flush next. Together they have up to about max bytes, and never more than
-	// coldobject.MaxData. There is at most one range per stream, and it starts where the stream's flushed bytes end.
-	// The implementation chooses the streams, but must choose every stream eventually. The returned bytes must not
-	// change until Commit returns.
+	// Candidates returns the ranges to flush next. Their total size should not exceed the max argument by much, and
+	// must not exceed coldobject.MaxData. There is at most one range per stream, and it starts at the stream's first
+	// unflushed byte. The returned bytes must not change until Commit returns.
+	//
+	// The implementation chooses the streams, but must choose every stream eventually.
 	Candidates(max int64) []Chunk
 
 	// NextObject returns an object number that no replica of the group has ever returned, even before a restart. If a
@@ -113,7 +116,8 @@ type Sweepable interface {
 // Chunk is a range of a stream's bytes that are in memory and are to be flushed.
 type Chunk = stream.FlushCandidate
 
-// recordEnds returns the end offsets of a chunk's records: messages for a JSON stream, appends for other streams.
+// recordEnds returns the positions in the stream at which the chunk's records end. A record is a message in a JSON
+// stream, and an append in any other stream.
 func recordEnds(c *Chunk) (ends []uint64) {
 	if !c.JSON {
 		return c.Ends

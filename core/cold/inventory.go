@@ -55,10 +55,10 @@ func NewInventory(objects objstore.Store) *Inventory {
 }
 
 // Missing returns the sorted keys of the objects that a root needs and the store lacks. It works in two steps:
-//  1. It checks the objects with the root's tables and metadata entries (root.Keys). If some are missing, it returns
-//     only those.
-//  2. It reads the tables to find the objects with stream data, and checks those. If a table is damaged, it returns all
-//     of root.Keys instead.
+//  1. It checks the objects that hold the root's tables and metadata entries (root.Keys). If some are missing, it
+//     returns those, and skips step 2.
+//  2. It reads the tables to learn which objects hold stream data, and checks those objects. If a table is damaged,
+//     that is impossible, and Missing reports all of root.Keys as missing.
 func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
 	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
@@ -77,8 +77,9 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 // absent returns those of the given keys that are missing from the store. It lists the store, because one request per
 // object would stall the flusher.
 //
-// A listing can omit an object that is being migrated between stores. So absent calls Stat for each key that the
-// listing lacks, until Stat confirms that one is missing. From then on it reports unlisted keys without that check.
+// A listing can omit an object that is being migrated between stores. So if the listing lacks a key, absent checks that
+// key with Stat. It stops making these checks once one object is confirmed missing. All further keys that the listing
+// lacks are then reported as missing too.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

@@ -14,8 +14,10 @@ type plainSizes struct{ known map[uint64]int64 }
 // lookup returns a function that gives an object's uncompressed size. Call lookup again for each compaction plan.
 //
 // The function reuses the sizes that were looked up for the previous plan. It reads any other size from the object's
-// footer. If that read fails, it returns the object's stored size instead, which is at most the uncompressed size. The
-// live bytes then seem to fill more of the object, so at worst the object is not compacted.
+// footer.
+//
+// If that read fails, it returns the object's stored size, which is at most the uncompressed size. Too small a size is
+// harmless. It makes the object look less sparse than it is, so at worst the object is not compacted.
 func (p *plainSizes) lookup(ctx context.Context, from source, stored func(object uint64) int64) func(object uint64) int64 {
 	ctx, before, failing := objstore.ReadOnce(ctx), p.known, false
 	known := make(map[uint64]int64, len(before))

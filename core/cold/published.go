@@ -23,8 +23,8 @@ const (
 type Manifest struct {
 	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
 	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
-	// Rewrite is the age at which a root's tables are replaced by one new full table; 0 means DefaultRewrite. This
-	// happens only if streams have changed since the last full table was written.
+	// Rewrite is how old a root's full table may get. After that, a checkpoint replaces all the root's tables with one
+	// new full table, provided that streams have changed since the old one was written. 0 means DefaultRewrite.
 	//
 	// Rewriting removes the old entries of deleted streams from the store. Those entries still contain deleted data,
 	// because a stream's digest holds up to 63 of its bytes in clear text.
@@ -47,7 +47,8 @@ func (m *Manifest) orDefault() *Manifest {
 	return &filled
 }
 
-// published is the leader's view of a group's manifest during one term.
+// published is what a group's leader tracks after it has claimed the group's root: the root in the object store, when
+// the next checkpoint is due, and which objects are waiting for deletion. It is valid for one term.
 type published struct {
 	writer   *manifest.Writer
 	term     uint64
@@ -63,10 +64,10 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance records that a new root was written from the given cut. It also schedules objects that are no longer needed
-// for deletion at deleteAt. There are two kinds:
+// advance records that a new root was written from the given cut. It also schedules these objects for deletion at the
+// time deleteAt:
 //   - the objects that the cut lists as garbage;
-//   - the objects that hold earlier tables or earlier metadata entries.
+//   - the objects that hold the tables or metadata entries of the previous root, or of a failed checkpoint.
 //
 // An object of either kind is kept if the new root or the cut still references it.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
@@ -92,8 +93,9 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 
 // releaseGarbage schedules the deletion of the objects that the cut lists as garbage.
 //
-// Call it for a checkpoint that writes no new root because no stream has changed. The current root then describes the
-// same streams as the cut, so it does not need those objects either. After writing a new root, call advance instead.
+// Call it when a checkpoint finds that no stream has changed, and so writes no new root. The stored root then describes
+// the same streams as the cut, so its streams do not need the cut's garbage either. If a new root was written, call
+// advance instead.
 func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {
@@ -103,9 +105,10 @@ func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	}
 }
 
-// orphan schedules the deletion of an object that the group's state does not know, unless the root references it. That
-// exception is needed because objects with only tables or metadata entries are never committed through Raft. They look
-// like orphans even while the root uses them.
+// orphan schedules the deletion of an object that looks like an orphan, because the group's state does not know it.
+//
+// It does nothing if the root references the object. An object that holds only tables or metadata entries is never
+// committed through Raft, so it looks like an orphan even while it is in use.
 func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
 		p.release(key, deleteAt)

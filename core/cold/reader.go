@@ -69,8 +69,8 @@ func (p *Pin) Release() { p.reader.pins.leave(p.group, p.era) }
 // ReadSpan reads and verifies length bytes from a location in a read plan. The length must not exceed
 // coldobject.MaxRead.
 //
-// On failure, the error is a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store. After
-// objstore.ErrNotFound the plan is outdated, and the caller should make a new one.
+// On failure, the error is a *coldobject.CorruptionError, coldobject.ErrLimit, or an error of the object store.
+// objstore.ErrNotFound usually means that the read plan is outdated, so the caller should make a new plan.
 func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes, error) {
 	r, size := p.reader, uint64(max(length, 0))
 	if size > coldobject.MaxRead {
@@ -107,9 +107,9 @@ func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
 	}
 }
 
-// RecordEnds returns the named stream's record ends that are greater than from and at most to. It reads them from the
-// index of the cold object that holds the stream's bytes between these two positions. The caller passes in at where
-// those bytes begin: the object, and an offset in it.
+// RecordEnds returns the positions in (from, to] at which records of the named stream end. The stream's bytes between
+// from and to must be in one cold object, whose index RecordEnds reads. The argument named "at" gives that object, and
+// the offset in it at which those bytes begin.
 //
 // RecordEnds returns ErrNoRange if the object does not hold all of those bytes. Other errors are as for ReadSpan.
 func (p *Pin) RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error) {
@@ -195,8 +195,8 @@ type era struct {
 
 func newPins() *pins { return &pins{groups: make(map[uint32][]*era)} }
 
-// enter registers a read that begins now. It returns the counter (era) that includes the read. Pass that to leave when
-// the read ends.
+// enter registers a read of the group's objects that begins now, by counting it in the group's newest era (see pins).
+// It returns that era. Pass it to leave when the read ends.
 func (p *pins) enter(group uint32) *era {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -235,9 +235,9 @@ func (p *pins) open(group uint32) *era {
 	return eras[len(eras)-1]
 }
 
-// settle notifies each caller of retire whose wait is over, because all reads that began before its call have ended. It
-// also removes the finished eras (read counters) of those calls. The newest era always stays, because it counts new
-// reads.
+// settle ends the waits of those callers of retire for which all earlier reads have finished. It goes through the
+// group's eras from the oldest, and stops at the first that still has readers. It notifies the caller that waits for
+// each finished era, and removes that era. The newest era always stays, because it counts new reads.
 func (p *pins) settle(group uint32) {
 	eras := p.groups[group]
 	for len(eras) > 1 && eras[0].readers == 0 {

@@ -25,8 +25,8 @@ type reclaimer struct {
 	stalled  backoff.Gate // backs off while memory is over a watermark and nothing can be flushed
 }
 
-// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. It then sets an alarm in
-// the Budget, which wakes the flusher again once enough new bytes have been appended.
+// reclaim evicts and flushes until memory is below the watermarks or no progress is possible. Before it returns, it
+// tells the Budget after how many more appended bytes to wake the flusher again.
 func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
 		grown := c.budget.grown.Load() // read first, so that no growth is missed
@@ -50,7 +50,7 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 }
 
 // shrink frees memory by moving hot bytes to smaller buffers. It returns true if that has brought memory down to the
-// evict watermark. It does nothing while the timer that backOff sets is running.
+// evict watermark. It does nothing during the pause that follows a failed attempt to free memory (see backOff).
 //
 // Shrinking is the last resort when the node can neither evict nor flush. A follower may need it, because its buffers
 // can have more unused capacity than the leader's. The follower then runs short of memory first. It cannot flush,
@@ -62,8 +62,9 @@ func (c *reclaimer) shrink() bool {
 // backOff sets a timer after which the flusher tries again to free memory. Call it when no memory can be freed, because
 // the object store fails or other nodes lead the groups.
 //
-// Usually a call of Flusher.Kick wakes the flusher sooner. Without the timer, one missed call could leave the flusher
-// asleep forever. Appends cannot be relied on to wake it, because the node accepts none above the reject watermark.
+// The timer is a safety net: usually Flusher.Kick wakes the flusher sooner. But if one call of Kick were missed, the
+// flusher could sleep forever. New appends would not wake it once memory is above the reject watermark, because the
+// node then rejects them.
 func (c *reclaimer) backOff() {
 	if now := time.Now(); !c.stalled.Closed(now) {
 		c.stalled.Fail(now)
@@ -97,12 +98,12 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 // pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. Among the groups that
 // this node can flush, it picks the one with the most unflushed bytes.
 //
-// It skips groups with few unflushed bytes, because flushing one would create a tiny object and free little memory. The
-// threshold is a quarter of the flush watermark, divided by the number of groups. With a manifest, enough bytes to fill
-// an object always suffice.
+// It skips groups with few unflushed bytes, because flushing one would create a tiny object and free little memory. A
+// group needs more than flushWatermark / (4 * number of groups) bytes. If the store has a manifest, a group also
+// qualifies if its unflushed bytes fill an object.
 //
-// So the result can be nil even above the watermark. Most unflushed bytes are then in groups that this node cannot
-// flush, for example because other nodes lead them.
+// So pickGroup may find no group even if the total is above the flush watermark. Most unflushed bytes are then in
+// groups that this node cannot flush, for example because other nodes lead them.
 func (c *reclaimer) pickGroup() (int64, *replica) {
 	now, total := time.Now(), int64(0)
 	most, fullest := c.budget.watermarks.Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
@@ -138,8 +139,9 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 // mayFlush reports whether this node may upload objects for a group. With a manifest, the node must first claim the
 // group's root, so mayFlush tries that.
 //
-// The claim protects the store after a disk rollback. A rolled-back node has forgotten its latest objects, so it could
-// reuse their numbers and overwrite them. But such a node fails to claim the root, and so uploads nothing.
+// The claim protects the store after a disk rollback. A node with a rolled-back disk does not know the objects that it
+// uploaded last, so it could reuse their numbers and overwrite them. But its claim fails if the root shows commands
+// that the node lacks, and it then uploads nothing.
 //
 // If the claim fails because the root is damaged, mayFlush still returns true. Flushes thus continue until an operator
 // repairs the root.

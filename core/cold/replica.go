@@ -39,7 +39,8 @@ func newReplica(g Group, log *slog.Logger, count *FlushStats) *replica {
 // errInjected is returned by fault injection in tests, to simulate a proposal with an unknown outcome.
 var errInjected = errors.New("injected failure of a proposal")
 
-// commitObject proposes the locations of an uploaded object's ranges. After an error the proposal may still be applied.
+// commitObject proposes the flush command for an uploaded object, and waits until it is applied. The command records
+// which stream ranges the object holds. After an error, the command may still be applied later.
 func (r *replica) commitObject(ctx context.Context, command stream.Flush) error {
 	buggify.Delay("cold: between an upload and its commit")
 	if buggify.Fail("cold: the commit of an object is lost") && !r.isFinal() {
@@ -93,7 +94,7 @@ func (s *replicaSet) remove(group uint32) {
 	s.dirty = true
 }
 
-// known returns the groups in the order of their IDs.
+// known returns the groups that are registered now, sorted by ID. Unlike s.all, it may be used from any goroutine.
 func (s *replicaSet) known() (groups []Group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -29,9 +29,11 @@ type scrubber struct {
 	reclaim     func(context.Context)
 }
 
-// scrub is a forced removal of deleted bytes from the objects of a group that this node leads. The removal takes
-// checkpoints, a search of the objects for deleted bytes, compactions and deletions. On their normal schedule these
-// would take days, so a scrub triggers them immediately.
+// scrub holds the progress of one group's scrub, which runs on the group's leader. A scrub removes deleted bytes from
+// the object store at once.
+//
+// Several background jobs are needed to remove such bytes: checkpoints, the search for stale objects, compaction, and
+// the deletion of objects. On their normal schedule they would take days, so a scrub triggers them immediately.
 type scrub struct {
 	report    ScrubReport
 	term      uint64
@@ -43,7 +45,8 @@ type scrub struct {
 	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
 }
 
-// scrubStep runs one step of a scrub. It returns the next step, or false if this step has to be repeated.
+// scrubStep runs one step of a scrub. If the step is complete, ok is true, and next is the following step, or nil after
+// the last one. If ok is false, the same step is run again later.
 type scrubStep func(ctx context.Context, r *replica) (next scrubStep, ok bool)
 
 var errNotPublished = errors.New("the checkpoint was not written; see the node's log")
@@ -91,15 +94,15 @@ func (sc *scrubber) nextDue(now time.Time) time.Time {
 	return time.Time{}
 }
 
-// wait records in the scrub's report what the scrub is waiting for. A step returns the results of wait in order to be
-// run again later.
+// wait is for a step that cannot finish yet, which ends with "return s.wait(what)". It records in the scrub's report
+// what the step is waiting for. Its results tell the scrubber to run the same step again later.
 func (s *scrub) wait(what string) (scrubStep, bool) {
 	s.report.Waiting = what
 	return nil, false
 }
 
-// fail records an error in the scrub's report, as the reason why the scrub waits. A step returns the results of fail in
-// order to be run again after scrubPause.
+// fail is like wait, for a step that has failed. The report shows the error as the reason for waiting, and the step is
+// not run again until scrubPause has passed.
 func (s *scrub) fail(err error) (scrubStep, bool) {
 	s.retryAt = time.Now().Add(scrubPause)
 	return s.wait(err.Error())
@@ -133,7 +136,8 @@ func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool
 	return sc.awaitCopies, true
 }
 
-// awaitCopies waits until compaction has copied the live bytes out of all objects that hold deleted bytes.
+// awaitCopies is the scrub step that waits for compaction to empty the stale objects, which hold deleted bytes. An
+// object is empty once its live bytes have been copied to a new one. Unreadable objects are not waited for.
 func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool) {
 	if r.compaction.examined.all || !r.compaction.examined.clean {
 		if soon := time.Now().Add(scrubPause); r.compaction.due.After(soon) {
@@ -144,9 +148,9 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 	return sc.releaseCopied, true
 }
 
-// releaseCopied is the scrub step that runs after compaction has copied the live bytes out of the stale objects. It
-// writes a new checkpoint, because those objects cannot be deleted while the latest checkpoint references them. It also
-// schedules a scan for orphans.
+// releaseCopied is the scrub step that prepares the deletion of the stale objects, after compaction has copied their
+// live bytes elsewhere. The latest checkpoint still references those objects, which blocks their deletion. So this step
+// writes a new checkpoint. It also schedules a scan for orphans.
 func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -161,8 +165,9 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	return sc.shortenGrace, true
 }
 
-// shortenGrace is the scrub step that cuts the grace period short. It waits for the scan for orphans, and then makes
-// all unreferenced objects due for deletion after scrubPause.
+// shortenGrace is the scrub step that shortens the grace period of all unreferenced objects, so that they may be
+// deleted one second (scrubPause) from now. It first waits until the sweeper has scanned the store, so that orphans are
+// included.
 func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool) {
 	s, soon := r.scrub, time.Now().Add(scrubPause)
 	if !r.sweep.scanned {
@@ -188,8 +193,8 @@ func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool
 	return sc.awaitDeletions, true
 }
 
-// awaitDeletions is the scrub step that waits for the sweeper to delete the unreferenced objects in r.scrub.unneeded.
-// It does not wait for objects that a backup turns out to need.
+// awaitDeletions is the scrub step that waits until the sweeper has deleted the objects in r.scrub.unneeded, which no
+// stream references any more. Objects that a backup still needs cannot be deleted, so the step does not wait for those.
 func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bool) {
 	const deleting = "deleting objects"
 	s, garbage := r.scrub, make(map[string]bool)

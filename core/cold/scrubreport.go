@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// ScrubReport describes the progress of a group's scrub. It also lists the deleted bytes that the scrub cannot remove,
-// by the reason why they remain.
+// ScrubReport describes the progress of a group's scrub. A scrub cannot always remove all deleted bytes. The fields
+// from Forked to Lent say what remains, with one field for each reason.
 type ScrubReport struct {
 	Group   uint32
 	Done    bool
@@ -31,7 +31,7 @@ type Sample struct {
 	Names []string
 }
 
-// maxSample bounds the names of a Sample.
+// maxSample is the maximum number of names that a Sample keeps.
 const maxSample = 5
 
 func (s *Sample) add(name string) {

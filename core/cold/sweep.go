@@ -46,7 +46,8 @@ type sweepState struct {
 	moved   map[uint64]time.Time // without a manifest: earliest deletion time of objects that compaction has emptied
 }
 
-// retired is a batch of garbage that is deleted once all reads that may use it have ended.
+// retired is a batch of garbage that has been selected for deletion. Reads that began before the selection may still
+// use its objects, so the deletion waits until they have ended. The drained channel is closed then.
 type retired struct {
 	keys    []string // object keys
 	drained <-chan struct{}
@@ -92,8 +93,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 // sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	// The caller has checked that r.published is not nil, but that may have changed. The collect call above also runs
-	// flushes, and a failed flush can give up the claim on the group's root, which sets r.published to nil.
+	// With a manifest, scan needs r.published, which is set while this node has a claim on the group's root. The caller
+	// has checked it, but it may be nil by now: collect also runs flushes, and a failed flush can give up the claim.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -103,8 +104,8 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 
 // resetScans schedules another scan for orphans in each group.
 //
-// Listing a store that has a manifest costs money. So with a manifest, resetScans skips the groups that this leader has
-// already scanned twice. The second scan is needed because a former leader's uploads can arrive after the first.
+// If the store has a manifest, a leader repeats a group's scan only until it has done two, because listing such a store
+// costs money. One scan is not enough, because a former leader's uploads can arrive after it.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
@@ -145,15 +146,16 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 func (r *replica) checkUnneeded(key string) {
 	invariants.Check(!slices.Contains(r.published.root.Keys(), key), "the root names no object that is deleted")
 	if id, ok := coldobject.ParseKey(key); ok {
-		// Once this node no longer leads, its state may be outdated and still reference the object. So the result of
-		// Refers counts only if the node leads in the same term both before and after that call.
+		// Only a leader's state is up to date. If this node has lost the leadership, its state may still reference the
+		// object, which is not a bug. So check the leadership both before and after the call of Refers.
 		term := r.published.term
 		needed := r.Term() == term && r.Refers(id.In(r.ID())) && r.Term() == term
 		invariants.Check(!needed, "no stream has bytes in an object that is deleted")
 	}
 }
 
-// forget removes the deleted batch from the group's state.
+// forget runs after the objects in r.sweep.retired have been deleted from the store. It proposes a command that removes
+// them from the garbage list in the group's state.
 func (s *sweeper) forget(ctx context.Context, r *replica) {
 	garbage, deleted := r.Garbage(), []uint64(nil)
 	for _, key := range r.sweep.retired.keys {
@@ -273,15 +275,16 @@ func (s *sweeper) remove(ctx context.Context, key string) bool {
 	return true
 }
 
-// fence makes it impossible to commit any object that this leader has uploaded but not committed so far. The sweeper
-// can then delete those objects as orphans, so fence also schedules a scan for orphans.
+// fence turns the objects that this leader has uploaded but not committed into orphans, by ensuring that they can never
+// be committed. It also schedules a scan for orphans, so that the sweeper deletes them.
 //
 // To do so, fence commits an empty flush with a new object number. The state accepts objects only in increasing order
 // of their numbers, so it rejects all lower numbers from then on.
 //
-// Without fence, an object whose commit failed in this term would not be deleted until the next term. If the nodes keep
-// objects on their own disks, a follower's copy would stay until the group flushes again. That is because a follower
-// deletes an unknown object only once the state has accepted an object number at least as high.
+// Without fence, an object whose commit failed would be deleted late:
+//   - The leader could not rule out a delayed commit, so the object would stay until the next term.
+//   - If the nodes keep objects on their own disks, a follower's copy would stay until the group's next flush. A
+//     follower deletes an unknown object only after the state has accepted that object number or a higher one.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {

@@ -12,7 +12,8 @@ import (
 )
 
 // maxDeltas is the maximum number of delta tables in a root. A delta table has the stream entries that changed since
-// the previous table. A lookup reads each of them, and the full table.
+// the previous table. The limit bounds the cost of looking up a stream, which reads from the full table and from every
+// delta table.
 const maxDeltas = 8
 
 // tableName marks a range of a cold object that holds a manifest table instead of stream data. It is used as the
@@ -22,10 +23,10 @@ const tableName = "table"
 // keptTables returns how many of a root's tables the next root keeps, counted from the oldest. The next checkpoint
 // merges the other tables into its new table.
 //
-// A root has one full table, followed by delta tables with changes. Nothing is merged until there are maxDeltas delta
-// tables. Then the newest table is merged. So is each table before it, until one is larger than both a single block and
-// all newer tables together. That table and the older ones are kept. A large full table is thus merged only after the
-// changes have grown to its size.
+// A root has one full table, followed by delta tables with changes. All tables are kept until there are maxDeltas delta
+// tables. Then keptTables selects tables to merge, starting with the newest and going backwards. It stops at the first
+// table that is larger than all newer tables together, and also larger than one block. That table and all older ones
+// are kept. So a large full table is rewritten only after the changes have grown to its size.
 func keptTables(tables []manifest.Table) int {
 	if len(tables) <= maxDeltas {
 		return len(tables)
@@ -38,9 +39,9 @@ func keptTables(tables []manifest.Table) int {
 	return kept
 }
 
-// hasTables returns false if an object that holds one of the root's tables is missing. If the store fails with any
-// other error, the object counts as present. That is harmless, because a checkpoint fails anyway while the store is
-// down.
+// hasTables reports whether all objects that hold the root's tables exist. Only objstore.ErrNotFound makes the result
+// false; after any other error, the object is assumed to exist. A wrong assumption is harmless, because the checkpoint
+// fails anyway while the store is down.
 func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool {
 	for _, object := range tablesOf(root) {
 		key := coldobject.ID{Group: root.Group, Object: object}.Key()
@@ -54,16 +55,16 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 
 // storeCut uploads the cut's unflushed bytes and a new table, and returns that table.
 //
-// The caller passes in merged the older tables that the new one replaces. The new table combines their stream entries
-// with those of the cut. If both have an entry for a stream, the cut's entry wins.
+// The argument named "merged" lists the older tables that the new one replaces. The new table combines their stream
+// entries with those of the cut. If both have an entry for a stream, the cut's entry wins.
 func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
 	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
 	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
 	defer stop()
 	old, err, more := next()
-	// copyOld copies entries from the older tables into the new one. If all is true, it copies all remaining entries.
-	// Otherwise it copies those that sort before the given name. It drops the old entry for that name itself, because
-	// the cut has a newer one.
+	// copyOld copies the entries that sort before the given name from the older tables into the new one. If the older
+	// tables have an entry for exactly that name, copyOld skips it, because the cut has a newer one. If the argument
+	// "all" is true, it copies all remaining entries instead.
 	copyOld := func(name stream.Name, all bool) {
 		for more && err == nil && (all || old.Name <= string(name)) {
 			if old.Name != string(name) {
@@ -96,9 +97,9 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	return t.table, t.layout.store(ctx)
 }
 
-// tableBuilder writes a manifest table. It buffers the table's blocks. Whenever they are enough to fill a cold object,
-// it uploads them as an object of their own. The blocks that remain at the end share the checkpoint's last object with
-// any stream data that is still to be uploaded.
+// tableBuilder writes one table of a checkpoint. It buffers the table's blocks, and uploads them as a separate cold
+// object whenever they fill one. When the table is complete, the remaining blocks go into the checkpoint's last object,
+// together with any stream data that has not been uploaded yet.
 type tableBuilder struct {
 	layout layout
 	writer manifest.TableWriter
@@ -115,8 +116,8 @@ func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error
 	return own.store(ctx)
 }
 
-// place adds the table's buffered blocks to the next cold object that the given layout will upload. It records in
-// t.table where the blocks are in that object.
+// place adds the table's buffered blocks to the cold object that l is assembling, without uploading anything. It
+// records in t.table where the blocks will be in that object.
 func (t *tableBuilder) place(l *layout) {
 	if blocks, size, part := t.writer.Finish(); size > 0 {
 		part.Place(l.append(Chunk{Name: tableName, To: size, Parts: blocks}))

@@ -83,8 +83,8 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 	return nil
 }
 
-// putFailed deletes any remains of a failed upload and starts the backoff. The deletion is safe because the object was
-// never proposed.
+// putFailed handles a failed upload. It deletes the object, in case the store has kept all or part of it, and starts
+// the backoff for uploads. The deletion is safe, because no command that references the object has been proposed.
 func (u *uploader) putFailed(ctx context.Context, key string, err error) {
 	invariants.Mark("cold: an upload fails, and its remains are deleted")
 	if deleted := u.store.Delete(ctx, key); deleted != nil {
@@ -128,7 +128,8 @@ func payload(f stream.Flush) int64 {
 	return int64(n)
 }
 
-// storeGate is the backoff of one kind of request to the object store. It logs the start and the end of an outage.
+// storeGate pauses one kind of request to the object store, such as uploads, after a request of that kind has failed.
+// It logs the start and the end of an outage. (It is unrelated to fence.Gate and to a bucket's creation fence.)
 type storeGate struct {
 	backoff.Gate
 	log *slog.Logger

@@ -220,15 +220,16 @@ func isMediaType(text string) bool {
 //   - the append is a producer's retry of an append that is already stored;
 //   - the producer has stored a newer append since then.
 //
-// The result of such a retry has the offset of the producer's newest append, because a stream remembers only that one.
+// A stream remembers only the offset of each producer's newest append. So the result of such a retry has the offset of
+// that newer append, and not its own.
 func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
-// alignDuplicate corrects the result of a producer's retry of an old append, one that is not that producer's newest.
-// Such a result is inconsistent: it has the record numbers of the original append, but the offset of the newest append.
-// alignDuplicate looks up the offset at which the original append ended, and puts that into the result. If the lookup
-// fails or takes too long, it removes the record numbers instead.
+// alignDuplicate corrects the result of a late duplicate (see isLateDuplicate). Such a result is inconsistent: it has
+// the record numbers of the original append, but the offset of the producer's newest append. alignDuplicate looks up
+// the offset at which the original append ended, and puts that into the result. If the lookup fails or takes too long,
+// it removes the record numbers instead.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return
@@ -242,12 +243,12 @@ func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result
 	}
 }
 
-// parseProducerRange parses the producer headers of an append, which may have Producer-Seq-Range in place of
-// Producer-Seq. p.Seq is the last sequence number of the range, and span is last minus first.
+// parseProducerRange parses the producer headers of an append, which may have "Producer-Seq-Range: FIRST-LAST" in place
+// of Producer-Seq. For a range, it returns LAST in p.Seq, and LAST minus FIRST in span.
 //
-// A client sends the range without Producer-Seq on purpose. A server that does not support ranges then sees incomplete
-// producer headers and must refuse the append (PROTOCOL.md 5.2.1), instead of counting the whole range as one sequence
-// number.
+// A client that sends a range must omit Producer-Seq. A server that does not support ranges then sees incomplete
+// producer headers, and refuses the append (PROTOCOL.md 5.2.1). With Producer-Seq, that server would count the whole
+// range as one sequence number.
 func parseProducerRange(head http.Header) (p stream.Producer, span uint64, err error) {
 	text, found := header(head, hProducerRange)
 	if !found {

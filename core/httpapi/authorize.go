@@ -32,8 +32,8 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 	return grant, nil
 }
 
-// ask is the part of Ask that consults the access policy. It omits the two other things that Ask does: recording which
-// client uses the connection, and filling in Grant.Client if the policy left it empty.
+// ask consults the access policy, like Ask. Unlike Ask, it does not record which client uses the connection, and it
+// leaves Grant.Client empty if the policy does.
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)

@@ -20,7 +20,8 @@ const (
 
 var errTooManyFrames = fmt.Errorf("a batch has at most %d frames", maxFrames)
 
-// appendBatch serves a POST of many appends in one body. They are sent as one command to the stream's group.
+// appendBatch serves a POST whose body holds many appends. It sends all these appends to the stream's group as one
+// command.
 func (a *appender) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
@@ -114,8 +115,9 @@ func (a *frameResult) refuse(err error) {
 	a.Status, a.Code, a.Error = p.Status, p.Code, p.Detail
 }
 
-// unframe replaces a body of length-prefixed frames with their data in stored form, and returns a result for each
-// frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
+// unframe converts the body of a batch into the bytes to append. The body is a sequence of frames, each a length
+// followed by the data of one append. unframe replaces b.data with that data in stored form, and returns a result for
+// each frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
 func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
 	if err != nil {
@@ -146,7 +148,7 @@ func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error)
 	return results, nil
 }
 
-// splitFrames returns the payloads of a batch.
+// splitFrames splits the body of a batch into the data of its appends. In the body, each is preceded by its length.
 func splitFrames(body []byte) (frames [][]byte, err error) {
 	for len(body) > 0 {
 		if len(body) < frameHeader {
@@ -170,7 +172,7 @@ func splitFrames(body []byte) (frames [][]byte, err error) {
 
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
-// batchEnds returns, for each valid append (frame) of a batch, the index in the batch's data at which that append ends.
+// batchEnds returns the index in the batch's data at which each append ends. It skips appends that were invalid.
 func batchEnds(results []*frameResult) (ends []uint64) {
 	for _, a := range results {
 		if a.end > 0 {
@@ -180,9 +182,9 @@ func batchEnds(results []*frameResult) (ends []uint64) {
 	return ends
 }
 
-// fillFrameResults fills in the result that the client gets for each append (frame) of a batch. It skips invalid
-// frames, which already have their result. The valid frames share one outcome: all were appended if err is nil, and
-// otherwise all were rejected with err.
+// fillFrameResults fills in the result that the client gets for each frame of a batch. A frame holds the data of one
+// append. Invalid frames are skipped, because they already have their result. The valid frames share one outcome: all
+// were appended if err is nil, and otherwise all were rejected with err.
 func fillFrameResults(results []*frameResult, data []byte, result *stream.Result, err error) {
 	from, record, first := 0, result.Records.From, result.Next.Position-uint64(len(data))
 	for _, a := range results {

@@ -22,18 +22,17 @@ type bodyPool struct {
 	maxBody int64 // Options.MaxBody
 }
 
-// body is a request body in memory.
+// body holds the bytes of a request body, and the memory reservation that covers them.
 type body struct {
 	pool *bodyPool
 	data []byte
 	mem  reservation
 
-	// The following fields are set only for the body of an append. They let a doomed append fail before its large body
-	// is read. When the body is about to grow beyond smallBody, appender.precheck tests whether the append is certain
-	// to fail.
+	// The following fields are set only for the body of an append. They avoid reading a large body in vain. When the
+	// body is about to grow beyond smallBody, appender.precheck tests whether the append is certain to fail.
 	//
-	// The appends field is the append's command. If the stream turns out to be closed, the tail field receives the
-	// stream's tail for the error response.
+	// b.appends is the command to test. If the stream turns out to be closed, b.tail is set to the stream's tail, which
+	// the error response needs.
 	appends  *stream.Command
 	appender *appender
 	tail     stream.Offset

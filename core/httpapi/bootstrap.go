@@ -11,11 +11,12 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries limits the attempts to prepare a bootstrap response from the same starting point, which is a snapshot
-// or an offset.
+// bootstrapTries limits the attempts to prepare a bootstrap response from one starting point, which is a snapshot or an
+// offset.
 //
-// An attempt fails if its starting point disappears meanwhile, because of a new snapshot, a trim or a recreation of the
-// stream. The next attempt then usually finds a new starting point, and the count of attempts begins again.
+// An attempt fails if a new snapshot, a trim or a recreation of the stream removes its starting point. The next attempt
+// then usually finds a different starting point. That resets the count, so the limit ends only retries that make no
+// progress.
 const bootstrapTries = 3
 
 // bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the
@@ -39,7 +40,7 @@ func (b *bootstrap) size() uint64 {
 // buffer returns the size of the write buffer for the multipart response.
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
 
-// release releases both pages and their memory.
+// release releases the page of the snapshot, the page of the messages, and the memory reserved for the response.
 func (b *bootstrap) release() {
 	b.snapshot.Release()
 	b.updates.Release()
@@ -99,8 +100,8 @@ func sameStart(a, b *stream.Info) bool {
 	return a.Snapshot == b.Snapshot && a.ID == b.ID && a.First == b.First
 }
 
-// tryBootstrap makes one attempt to look up the stream's snapshot and the messages after it, and stores them in b. The
-// caller must release b, even after an error.
+// tryBootstrap makes one attempt to fill b: it opens a page for the stream's snapshot, if one is needed, and a page for
+// the messages after it. The caller must release b, even after an error.
 func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
 	if b.info, err = h.present.Head(r.Context(), name); err != nil {
 		return err
@@ -201,7 +202,7 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	return p.close()
 }
 
-// page passes each piece of the given page to the add callback, starting with the piece that is already loaded.
+// page calls add for each piece of a page. The first piece is already in memory; the others are loaded one at a time.
 func (p *multipartWriter) page(r *http.Request, page *store.Page, add func(*store.Piece)) error {
 	for {
 		if add(&page.Piece); p.err != nil {

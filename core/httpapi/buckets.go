@@ -20,8 +20,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Buckets manages the server's buckets. Its methods return the errors of package namespace and those that store.Writer
-// documents.
+// Buckets manages the server's buckets. Its methods can fail with the errors of package namespace, and with the errors
+// that are listed in the documentation of store.Writer.
 type Buckets interface {
 	Create(ctx context.Context, bucket string, s namespace.Settings) error
 	// Configure changes the settings of a bucket by a JSON merge patch, and returns the resulting settings.
@@ -284,11 +284,12 @@ func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	}
 }
 
-// deleteStreams deletes all streams of a bucket, one listing of up to maxListed streams at a time. It is done when a
-// listing from the start of the bucket finds no stream.
+// deleteStreams deletes all streams of a bucket. It repeatedly lists up to maxListed streams and deletes them. It is
+// done when a listing from the start of the bucket finds no stream.
 //
-// After a full listing, the next one continues at the following name instead of starting over. That is faster, because
-// soft-deleted streams remain in the stream index, and every listing from the start would have to skip them again.
+// If a listing returns maxListed streams, the next one continues after the last of them instead of starting over. That
+// is faster, because soft-deleted streams remain in the stream index, and every listing from the start would have to
+// skip them again.
 func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error {
 	for after := stream.Name(""); ; {
 		found, _, err := h.buckets.Streams(ctx, bucket+"/", after, maxListed)

@@ -94,14 +94,15 @@ func (c *caching) control(q *query, page *store.Page) []string {
 	return c.page
 }
 
-// A cursor (Stream-Cursor) is the number of 20-second intervals since cursorEpoch. Live readers send it back in their
-// next URL, which keeps caches from repeating an old response (PROTOCOL.md 10.1).
+// The Stream-Cursor header of a live response is normally the number of periods of length cursorInterval since
+// cursorEpoch. The client sends the value back in its next URL, which keeps caches from repeating an old response
+// (PROTOCOL.md 10.1). If the client's value has already reached that number, cursors.next adds at most maxJitter to it.
 const (
 	cursorInterval = 20 * time.Second
 	maxJitter      = uint64(time.Hour / cursorInterval)
 )
 
-// cursorEpoch is 2024-10-09T00:00:00Z, in Unix seconds.
+// cursorEpoch is the time from which Stream-Cursor values count intervals: 2024-10-09T00:00:00Z, in Unix seconds.
 const cursorEpoch = 1728432000
 
 // cursors computes the Stream-Cursor header of live responses. A client copies that value into its next URL, so that a
@@ -132,10 +133,10 @@ func (c cursors) next(client, position uint64) uint64 {
 	return client
 }
 
-// isStop reports whether cursors.next may stop at the given Stream-Cursor value when it counts up from a client's
-// value. A pseudo-random quarter of all values are stops. Which ones depends only on the stream position, so all
-// clients at that position have the same stops. They soon land on the same value, and their URLs can then share a cache
-// entry.
+// isStop selects the Stream-Cursor values that cursors.next may return when it counts up from a client's value. It
+// accepts a pseudo-random quarter of all values. The selection depends only on the stream position, so it is the same
+// for all clients at that position. These clients soon reach the same value, and then request the same URL, which a
+// cache can answer with one entry.
 func isStop(cursor, position uint64) bool {
 	return rand.NewPCG(position, cursor).Uint64()%4 == 0
 }
@@ -144,8 +145,8 @@ func formatCursor(cursor uint64) []string {
 	return []string{strconv.FormatUint(cursor, 10)}
 }
 
-// matches reports whether the lines of an If-None-Match header list the entity tag or "*". The comparison is weak (RFC
-// 9110, 13.1.2). In a malformed list, only the tags before the syntax error are compared.
+// matches reports whether an If-None-Match header, given as its lines, contains the given entity tag or "*". It uses
+// weak comparison (RFC 9110, 13.1.2). In a malformed list, only the tags before the syntax error are compared.
 func matches(lines []string, tag string) bool {
 	for _, line := range lines {
 		if matchesLine(line, tag) {

@@ -52,7 +52,8 @@ func weightsOf(lines []string) map[string]float64 {
 	return weights
 }
 
-// weight returns the q parameter of a list item: 1 without one, 0 for a malformed one.
+// weight returns the q value of one item in a header such as Accept-Encoding, given the text after the item's
+// semicolon. It returns 1 if there is no q value, and 0 if the value is malformed.
 func weight(parameters string) float64 {
 	name, value, given := strings.Cut(parameters, "=")
 	if !given || !strings.EqualFold(strings.TrimSpace(name), "q") {

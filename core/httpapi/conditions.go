@@ -53,17 +53,19 @@ func headerTags(head http.Header, name string) ([]string, error) {
 	return tags, nil
 }
 
-// ifMatch returns the condition of a request's If-Match header on a stream, or nil.
+// ifMatch converts a request's If-Match header into a condition on the stream's entity tag. It returns nil if the
+// header is absent or is "*".
 func ifMatch(head http.Header) (*stream.Condition, error) {
 	tags, err := headerTags(head, hIfMatch)
 	return streamCondition(tags), err
 }
 
 // streamCondition converts the tags of an If-Match header into a condition: the stream's entity tag must be one of
-// them. Weak tags stay in the condition, but never match.
+// them. A weak tag never matches, but it is kept. Otherwise a header with only weak tags would become an empty
+// condition, which always holds.
 //
-// It returns nil if there are no tags. It also returns nil for "If-Match: *", which only requires that the stream
-// exists. That needs no condition, because a request for a missing stream fails anyway.
+// streamCondition returns nil if there are no tags. It also returns nil for "If-Match: *", which only requires that the
+// stream exists. That needs no condition, because a request for a missing stream fails anyway.
 func streamCondition(tags []string) *stream.Condition {
 	if tags == nil || tags[0] == stream.AnyTag {
 		return nil
@@ -76,11 +78,11 @@ func streamCondition(tags []string) *stream.Condition {
 	return &stream.Condition{Match: tags}
 }
 
-// versionOf extracts a stream.Version (incarnation, tail and closed flag) from the entity tag of a page (see pageTag).
-// This lets a client use a page's tag in If-Match, which compares versions of the whole stream.
+// versionOf converts the entity tag of a page (see pageTag) into a version of the whole stream: its incarnation, its
+// tail, and whether it is closed. If-Match compares such versions, so this lets a client use a page's tag there.
 //
-// That works only for a page that ended at the tail. versionOf therefore returns false if the tag has the flag "m",
-// which means that more data followed. It also returns false for a weak or malformed tag.
+// Only a page that ended at the tail reveals the version. So versionOf returns false if the tag has the flag "m", which
+// means that more data followed the page. It also returns false for a weak or malformed tag.
 func versionOf(tag string) (v stream.Version, ok bool) {
 	fields := strings.Split(strings.Trim(tag, `"`), ":")
 	if len(fields) < 3 || slices.Contains(fields[3:], "m") {
@@ -119,8 +121,8 @@ func attributesCondition(head http.Header) (*stream.Condition, error) {
 	return &stream.Condition{Match: match, NoneMatch: noneMatch}, nil
 }
 
-// headStatus sets the ETag header of a response to HEAD, and evaluates the request's conditions. It returns an error if
-// If-Match fails, 304 if If-None-Match matches, and otherwise 200.
+// headStatus sets the ETag header for a HEAD request, and returns the status that the request's conditions call for.
+// The status is 304 if If-None-Match matches, and otherwise 200. If If-Match fails, it returns an error instead.
 func headStatus(w http.ResponseWriter, r *http.Request, info *stream.Info) (int, error) {
 	tag := info.Version().Tag()
 	setETag(w.Header(), tag)
@@ -153,9 +155,9 @@ func resultTag(result *stream.Result) string {
 
 // appendedTag returns the entity tag that a stream had right after an append, or "" if that tag is unknown.
 //
-// For a producer's retry of an append that is already stored, the tag must be the one after the original append, and
-// not the stream's current tag. The client may use the tag in If-Match on its next append. That append must fail if
-// others have written since the original append, but with the current tag it would succeed.
+// If a producer retries an append that is already stored, the result must be the tag after the original append. The
+// stream's current tag would be wrong, because others may have written in between. If the client then sent the current
+// tag in If-Match, its next append would succeed although it has not seen those writes.
 func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""

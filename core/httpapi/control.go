@@ -56,9 +56,11 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path stri
 	return nil
 }
 
-// withoutQuery returns a copy of r without any query parameters except prefix, after and limit. The copy has the
-// request's access token in the Authorization header, even if the token came in the query. This keeps the token secret:
-// the router of the subscription API may answer with a redirect, whose Location header repeats the query.
+// withoutQuery returns a copy of r whose query has only the list parameters: prefix, after and limit. If the access
+// token came in the query, the copy has it in the Authorization header instead.
+//
+// The token must not stay in the query, because the router of the subscription API may answer with a redirect. Its
+// Location header would repeat the query, and so expose the token.
 func withoutQuery(r *http.Request) *http.Request {
 	token := access.Credential(r)
 	r = r.Clone(r.Context())

@@ -13,7 +13,7 @@ import (
 
 var errOrigin = errors.New("web pages of this origin may not write here; --cors-origin names those that may")
 
-// readOrigins decides which web pages may read responses.
+// readOrigins decides from which origins a browser's scripts may read responses (CORS).
 type readOrigins struct {
 	only        []string    // value of Access-Control-Allow-Origin if it is the same for all requests, or nil
 	several     origins.Set // otherwise, the request origins that are echoed in that header
@@ -48,8 +48,8 @@ func (rs *readOrigins) set(head http.Header, r *http.Request) {
 	}
 }
 
-// preflight answers a browser's CORS preflight. It allows all headers that are asked for, because web pages send
-// headers of tracing libraries and proxies that no list could name.
+// preflight answers a browser's CORS preflight. It allows whichever request headers the browser asks for. A fixed list
+// would not do, because web pages also send arbitrary headers for tracing libraries and proxies.
 func preflight(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
 	head["Access-Control-Allow-Methods"] = corsMethods

@@ -103,9 +103,9 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	return c, nil
 }
 
-// createBody sets c.Data to the stream's initial data from the request body. It needs the content type for that,
-// because JSON is stored differently from other data. A request that creates a fork may omit the content type.
-// createBody then looks up the type of the fork's source.
+// createBody sets c.Data to the stream's initial data from the request body. JSON is stored differently from other
+// data, so createBody must know the content type. If a request that creates a fork omits the type, createBody uses that
+// of the fork's source.
 func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		return nil
@@ -132,7 +132,7 @@ func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }
 
-// maxTTL is the longest TTL in seconds. Converted to milliseconds, it does not exceed maxInteger.
+// maxTTL is the longest TTL, in seconds. It is chosen so that the TTL in milliseconds is still at most maxInteger.
 const maxTTL = maxInteger / 1000
 
 // parseExpiry parses Stream-TTL or Stream-Expires-At, and refuses both together.
@@ -225,9 +225,11 @@ func forkSourceError(err error) error {
 	return err
 }
 
-// checkAbsent evaluates If-None-Match after a create has run. It takes the create's result and error, and returns them
-// unchanged unless the condition fails. Checking this late is safe: the condition can fail only if the stream already
-// existed, and in that case the create has changed nothing.
+// checkAbsent evaluates the If-None-Match header of a request that creates a stream. It is called after the create
+// command has run, with that command's result and error. It returns them unchanged unless the condition fails.
+//
+// Checking this late is safe. The condition can fail only if the stream already existed, and then the command has
+// changed nothing.
 func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, result stream.Result, err error) (stream.Result, error) {
 	if tags == nil || result.Created {
 		return result, err

@@ -12,8 +12,8 @@ import (
 
 // eventEncoder encodes a stream's data as SSE events for one client, and tracks the client's position. It does no I/O.
 //
-// Text is never cut inside a character. The bytes of an incomplete one are held back until
-// the rest has arrived or the stream is closed.
+// It never splits a UTF-8 character of a text stream between two events. If the data ends inside a character, it holds
+// those bytes back until the rest of the character has arrived or the stream is closed.
 type eventEncoder struct {
 	frames   *frameEncoders
 	pos      uint64 // end of the bytes that were read
@@ -58,16 +58,16 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	})
 }
 
-// shared returns the SSE encoding of a stream change that all readers of the stream share. It returns nil if this
-// client needs its own encoding, which is so in each of these cases:
-//   - entries has more than one change;
+// shared takes the stream changes that are to be sent next. If it can, it returns the SSE encoding that all readers of
+// the stream share. It returns nil if this client needs its own encoding, which is so in each of these cases:
+//   - there is more than one change;
 //   - the change begins or ends inside a UTF-8 character;
 //   - the client reads by record number or as NDJSON;
 //   - the client needs its own Stream-Cursor value;
 //   - the change has no data.
 //
-// The last case matters when a fork is closed before anything was appended to it. Its tail offset then still has the
-// incarnation of its source. The shared encoding would give the client an offset with the fork's incarnation instead.
+// The last case is for a fork that is closed before anything was appended to it. The client must get the fork's tail
+// offset, which then still has the incarnation of the source. The shared encoding would have the fork's incarnation.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -86,7 +86,8 @@ func (enc *eventEncoder) frame(e *feed.Entry) *frame {
 }
 
 // appendEntry encodes one stream change as an SSE data event and a control event for this client, and appends them to
-// out. It appends nothing if the change has only bytes of an incomplete character, which are held back.
+// out. If newest is true, the control event says that the client is up to date. appendEntry appends nothing if all
+// bytes of the change are held back as an incomplete UTF-8 character.
 func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []byte {
 	shared := enc.frame(e)
 	before := enc.sent()
@@ -107,9 +108,10 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	return out
 }
 
-// join prepends enc.held to the data of e, and returns the resulting text. enc.held has the bytes of an incomplete
-// UTF-8 character that ended the previous data. If the new text also ends with an incomplete character, join moves
-// those bytes to enc.held instead of returning them, unless e closes the stream.
+// join returns the text to send for the stream change e, so that no UTF-8 character is split. The text begins with
+// enc.held, the incomplete character at the end of the previous data, and continues with e.Data. If it ends with
+// another incomplete character, join saves those bytes in enc.held for the next call. If e closes the stream, join
+// holds nothing back.
 func (enc *eventEncoder) join(e *stream.Event) [][]byte {
 	text := append(enc.held[:enc.nHeld:enc.nHeld], e.Data...)
 	enc.nHeld = 0
@@ -157,7 +159,8 @@ func dropLast(parts [][]byte, n int) [][]byte {
 	return parts
 }
 
-// count advances the record number by the number of records in the given bytes, if the client reads by record.
+// count adds the records in parts to the number of the client's next record (enc.records.Next). It does nothing if the
+// client reads by offset instead of by record number.
 func (enc *eventEncoder) count(parts ...[]byte) {
 	if enc.records == nil {
 		return
@@ -190,9 +193,9 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	return out
 }
 
-// sharesCursor reports whether this client can be sent the same Stream-Cursor value as all other readers, which is the
-// number of the current time interval. It cannot if it needs a higher value, which is then stored in enc.cursor. Once
-// the interval number exceeds enc.cursor, sharesCursor clears that field and returns true again.
+// sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers. That shared value is
+// the number of the current time interval. A client that needs a higher value has its own, in enc.cursor. Once the
+// shared value exceeds enc.cursor, sharesCursor clears that field, and the client shares the value again.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

@@ -52,9 +52,11 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	return nil
 }
 
-// openReader returns a live reader with its first page. A client may reconnect at the end of a closed stream, with a
-// Last-Event-ID that shows it has already been told of the close. openReader then responds with 204 itself, and returns
-// a nil reader and no error.
+// openReader returns a live reader and its first page.
+//
+// There is nothing to read if a client reconnects at the tail of a closed stream, and its Last-Event-ID shows that it
+// already knows that the stream is closed. In that case openReader itself responds with 204, and returns a nil reader
+// and no error.
 func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) (*liveReader, *store.Page, error) {
 	if err := q.resume(r.Header); err != nil {
 		return nil, nil, err
@@ -203,8 +205,8 @@ func isReconnect(r *http.Request) bool {
 	return err == nil && q.mode == events
 }
 
-// tryLater responds to a reconnect that cannot be served now, with an empty event stream that makes the EventSource
-// try again.
+// tryLater answers an EventSource that reconnects while the server temporarily cannot serve it. The response has status
+// 200 and no events, so the EventSource tries again. After an error status it would give up.
 func tryLater(w http.ResponseWriter) {
 	head := w.Header()
 	head["Content-Type"] = eventStream

@@ -117,7 +117,8 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 // limits.
 //
 // A stream that the client may not read does not count against the limit on followed streams. But its name stays in
-// memory until the server has sent an error event for it. admitList charges that memory to the budget for responses.
+// memory until the server has sent an error event for it. So admitList reserves memory for these names, from the memory
+// budget that all responses share.
 func (f *followRequest) admitList(r *http.Request, bucket string) error {
 	b := f.h.bodies.newBody(f.grant.Client)
 	defer b.release(true)
@@ -179,7 +180,7 @@ func (f *followRequest) shrink(size follow.Size) {
 	f.slot.claim.Shrink(int64(size.Slots()))
 }
 
-// respond begins the response, and returns after the last event.
+// respond sends the response headers and then the SSE events. It returns after the last event.
 func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix string) {
 	h := f.h
 	h.tracker.beginLive()
@@ -288,8 +289,8 @@ func parseFollowList(body []byte, bucket string) (starts []follow.Start, err err
 	return starts, nil
 }
 
-// member is a string field of a JSON object that rejects a repeated key. With a plain string, encoding/json would
-// silently keep the last value.
+// member is the type of a string field whose key may occur only once in its JSON object. Decoding fails if the key is
+// repeated. With a plain string, encoding/json would silently keep the last value.
 type member struct {
 	text string
 	seen bool

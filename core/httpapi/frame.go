@@ -18,7 +18,8 @@ type frame struct {
 // feed.Entry.Shared requires that signature.
 type encoder func(*stream.Event) any
 
-// frameEncoders encodes each stream change as SSE events (a frame) that all live readers of the stream can share.
+// frameEncoders holds the functions that turn a stream change into a frame: the SSE events that all live readers of the
+// stream can share.
 type frameEncoders struct {
 	current, legacy [3]encoder // by sse.Encoding; legacy is for streams with legacy offsets
 	cursors         cursors

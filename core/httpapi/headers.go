@@ -64,8 +64,8 @@ const (
 		"Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq"
 )
 
-// Constant values, shared by all responses so that setting a header allocates nothing. They
-// must not be modified.
+// Constant header values. All responses share these slices, so that setting a header allocates nothing. They must not
+// be modified.
 var (
 	yes              = []string{"true"}
 	no               = []string{"false"}

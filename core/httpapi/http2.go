@@ -12,8 +12,8 @@ import (
 )
 
 // An HTTP/2 connection has a limit on open HTTP/2 streams, and at that limit a client queues its further requests. A
-// live read keeps its HTTP/2 stream open for up to a minute. So live reads may use only a part of the limit, and the
-// rest stays free for other requests.
+// live read keeps its HTTP/2 stream open for up to a minute, so many live reads would block all other requests. To
+// prevent that, live reads may use only maxLiveStreams of a connection's MaxStreams.
 const (
 	// MaxStreams is the limit on concurrent HTTP/2 streams (SETTINGS_MAX_CONCURRENT_STREAMS). An http.Server that
 	// serves a Handler must be configured with it.
@@ -21,7 +21,8 @@ const (
 
 	maxLiveStreams = 1800
 
-	// Chromium opens at most 256 HTTP/2 streams, whatever the server announces.
+	// maxChromiumLiveStreams replaces maxLiveStreams for Chromium browsers. They open at most 256 HTTP/2 streams on a
+	// connection, even if the server allows more.
 	maxChromiumLiveStreams = 250
 
 	// goAwayAfter is the delay before a client is told to leave an HTTP/2 connection that has too many live reads. The

@@ -19,8 +19,8 @@ func parseIdentity(head http.Header, name string) (string, error) {
 	return identity, nil
 }
 
-// identities puts stream identities into responses. It withholds them until the cluster's feature version shows that
-// all members support them.
+// identities puts stream identities into responses. It does so only once the cluster's feature version shows that every
+// member supports identities.
 type identities struct {
 	level func() uint64 // the cluster's feature version
 }

@@ -10,8 +10,9 @@ import (
 	"ursula/core/stream"
 )
 
-// input describes a request header or query parameter that the server knows: which routes use it, and which ignore it.
-// On any other route, a request that has it gets status 400. Unknown headers and parameters are always ignored.
+// input describes a request header or query parameter that the server knows. Some routes use it (honoured), and some
+// ignore it (ignored). On a route that is in neither set, a request that has it gets status 400. A header or parameter
+// for which no input is defined is ignored on all routes.
 type input struct {
 	name     string
 	honoured routes
@@ -19,14 +20,15 @@ type input struct {
 	where    string // hint for the error message: where the input is valid
 }
 
-// The following route sets describe where a misplaced header or query parameter is ignored instead of refused:
+// A known header or query parameter is normally refused on a route that does not use it. These sets of routes serve to
+// define the exceptions, where it is ignored instead:
 //   - reads of a stream ignore the headers meant for writes;
-//   - appends and deletes ignore the headers meant for a create;
+//   - appends and deletes ignore the headers meant for creating a stream;
 //   - writes ignore the parameters that limit reads.
 //
-// The TypeScript and Python clients need this. In these libraries, an application configures headers and parameters on
-// an object that represents a stream. The library then sends all of them with every request for that stream. It offers
-// no other way to send extension headers, and its documentation creates forks and sets TTLs this way.
+// The TypeScript and Python clients need these exceptions. In these libraries, an application configures headers and
+// parameters on an object that represents a stream. The library then sends all of them with every request for that
+// stream. It offers no other way to send extension headers, and its documentation creates forks and sets TTLs this way.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -75,10 +77,11 @@ var knownHeaders = [...]input{
 }
 
 // knownParameters lists the query parameters that the server knows. Each entry has the name, the routes that use the
-// parameter, the routes that ignore it, and a hint for the error message on all other routes.
+// parameter, the routes that ignore it, and a hint. All other routes refuse the parameter, with the hint in the error
+// message.
 //
-// HEAD of a stream ignores the parameters of reads. A client may send HEAD to any URL that GET accepts, but the
-// response always describes the whole stream.
+// A HEAD request for a stream ignores the parameters of reads. So a client may send HEAD to any URL that GET accepts,
+// but the response always describes the whole stream.
 var knownParameters = [...]input{
 	{"offset", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention; If-Match makes a write conditional"},
 	{"record", readStream | positioned, headStream, "it belongs on the GET of a stream, a snapshot or retention"},
@@ -106,11 +109,11 @@ func lookUp(table []input, name string) int {
 	return -1
 }
 
-// checkInputs refuses a request that has a known header or query parameter which the handler would silently ignore.
-// There are three such cases:
-//   - the header or parameter has no meaning for this method and URL;
-//   - it is given several times with different values;
-//   - it is malformed.
+// checkInputs refuses a request if the handler would silently ignore one of its known headers or query parameters. That
+// would happen if the header or parameter:
+//   - has no meaning for this method and URL;
+//   - is given several times with different values;
+//   - is malformed.
 //
 // Each handler still validates the values that it uses.
 func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
@@ -136,8 +139,8 @@ func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
 }
 
 // reportIgnored tells the client which of its request headers or parameters were ignored, by listing their names in the
-// given response header. It does so only for writes to a stream. The response to a read may be cached, and then served
-// to clients that sent different headers.
+// given response header. It does so only for writes to a stream. The response to a read may be cached, and the list
+// would then be wrong for other clients that get the same response.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
 	if names != nil && on&streamWrites != 0 {
 		slices.Sort(names)
@@ -206,11 +209,12 @@ func checkParameters(response http.Header, query string, on routes) error {
 	return nil
 }
 
-// parameterOf looks up the key of a query's key=value pair in knownParameters. It returns the index, or -1 if the key
-// is unknown.
+// parameterOf takes one key=value pair of a query, and returns the index of its key in knownParameters. It returns -1
+// if the key is unknown.
 //
-// Some clients wrongly separate parameters with ";" instead of "&", so that one pair hides several keys. parameterOf
-// therefore also looks up each key that follows a semicolon, which lets the caller refuse such a query.
+// Some clients wrongly separate parameters with ";" instead of "&". A pair such as "x=1;offset=5" then hides a known
+// key, which would be silently ignored. So parameterOf also looks up the keys after semicolons, and returns the first
+// known one. The caller can then refuse the query.
 func parameterOf(pair string) int {
 	for part := range strings.SplitSeq(pair, ";") {
 		key, _, _ := strings.Cut(part, "=")
@@ -226,9 +230,9 @@ func isEscaped(pair string) bool {
 	return err == nil && !strings.Contains(pair, ";")
 }
 
-// checkPosition validates how a snapshot or trim (retention) request names its point in the stream. The URL may give an
-// offset or a record number, but not both. Only the built-in bucket accepts the offset as a query parameter. In other
-// buckets it must be part of the path.
+// checkPosition validates the stream position in the URL of a snapshot or trim (retention) request. The URL may give it
+// as an offset or as a record number, but not as both. Only the built-in bucket accepts the offset as a query
+// parameter. In other buckets the offset must be part of the path.
 func checkPosition(query url.Values, t target) error {
 	switch {
 	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent

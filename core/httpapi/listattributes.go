@@ -26,8 +26,8 @@ func wantsAttributes(query url.Values) (bool, error) {
 	return value == "true", nil
 }
 
-// listWithAttributes responds with as many of the listed streams as fit into one response together with their
-// attributes.
+// listWithAttributes responds with the listed streams and their attributes. If the attributes do not all fit into one
+// response (see maxListedAttributes), the response ends early and says that there are more streams.
 func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request, client string, list *streamList, listed []stream.Info) error {
 	limit := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
 	mem := reservation{memory: h.responses, client: client, isLarge: 2*limit > smallBody}
@@ -48,8 +48,9 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 	return nil
 }
 
-// addWithAttributes adds the listed streams to the response. It looks up the current state and attributes of each
-// stream that the client may read. It adds the other streams as they were listed, without attributes.
+// addWithAttributes adds the listed streams to the response. If the client may read a stream, addWithAttributes looks
+// up the stream's current state and attributes, and adds those. If not, it adds only what the listing says about the
+// stream, without attributes.
 func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, list *streamList, listed []stream.Info) error {
 	bytes := 0
 	for batch := range slices.Chunk(listed, follow.AttributeBatch) {

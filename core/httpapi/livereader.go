@@ -55,9 +55,9 @@ func (r *liveReader) start(w wire, page *store.Page) {
 	go func() { r.sleepOrClose(r.run(r.h.tracker.stop, page)) }()
 }
 
-// sleepOrClose puts the reader to sleep if idle is true, and closes it otherwise. Pass the result of liveReader.run or
-// liveReader.resume as idle. If new work arrives before the reader is asleep, sleepOrClose does that work and then
-// decides again.
+// sleepOrClose finishes a round of the reader's work. idle is the result of liveReader.run or liveReader.resume. If it
+// is true, sleepOrClose puts the reader to sleep. If it is false, it closes the reader. If new work arrives before the
+// reader is asleep, sleepOrClose does that work and then decides again.
 func (r *liveReader) sleepOrClose(idle bool) {
 	for ; idle; idle = r.resume() {
 		if r.sleep() {
@@ -67,8 +67,8 @@ func (r *liveReader) sleepOrClose(idle bool) {
 	r.close()
 }
 
-// resume does the pending work of a reader that was woken. It returns true if the reader is idle again, and false if
-// the connection must end.
+// resume does the pending work of a reader that was woken. It returns true if the work is done and the reader can go
+// back to sleep. It returns false if the connection must end.
 func (r *liveReader) resume() (idle bool) {
 	return r.sendUnsent() && !r.handleSignals() && r.run(r.h.tracker.stop, nil)
 }
@@ -115,9 +115,12 @@ func (r *liveReader) abandon(page *store.Page) {
 	r.h.tracker.endLive()
 }
 
-// run sends all available data. It sends the given page, reads and sends further pages until it reaches the tail, and
-// then sends the changes that the change feed has reported. If page is nil, it starts with those changes. It returns
-// true if the reader must wait for more, and false if the connection must end.
+// run sends all available data, in three steps:
+//   - It sends the given page.
+//   - It reads and sends further pages until it reaches the tail.
+//   - It sends the changes that the change feed has reported. If page is nil, run starts with this step.
+//
+// It returns true if the reader must wait for more data, and false if the connection must end.
 func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	for first := true; ; first = false {
 		caughtUp := page == nil
@@ -143,8 +146,8 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	}
 }
 
-// read returns the page after the bytes that were sent. It returns stream.ErrNotFound if the stream was deleted and
-// created again. The caller releases the page, even after an error.
+// read reads the next page, which starts at the first byte that the client has not been sent. It returns
+// stream.ErrNotFound if the stream was deleted and created again. The caller releases the page, even after an error.
 func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	r.watch.Mark()
 	q := query{mode: events, from: r.enc.next(), explicit: true, limit: r.enc.limit}
@@ -159,8 +162,9 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	return page, err
 }
 
-// sendPage sends a page. It skips an empty page, unless the page ends a closed stream, or is the first of the
-// connection and so tells the client its offset. It returns false if the connection must end.
+// sendPage sends a page, and returns false if the connection must end. It skips an empty page, with two exceptions:
+//   - The first page of a connection, which tells the client its offset.
+//   - A page at the end of a closed stream, which tells the client of the closure.
 func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool) bool {
 	end := page.Closed()
 	if r.enc.pos == page.Next && !first && !end {
@@ -208,9 +212,9 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 
 // appendMessages encodes the page's JSON messages as one SSE data event, and appends the event to out.
 //
-// A single message may be much larger than a piece. To bound memory, appendMessages sends what it has encoded so far
-// whenever out exceeds the size of a piece. If reading a later piece fails, the event stays incomplete, and the client
-// discards it.
+// A single message may be much larger than a piece. To bound memory, appendMessages does not always buffer the whole
+// event. Whenever the buffer grows larger than a piece, it sends the buffer to the client and empties it. If reading a
+// later piece fails, the event stays incomplete, and the client discards it.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
 	for out = sse.AppendBegin(out, r.enc.next()); ; {

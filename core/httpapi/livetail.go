@@ -11,13 +11,14 @@ import (
 	"ursula/core/httpapi/writev"
 )
 
-// ended is the status that liveReader.tail returns if the connection must end. Package feed does not define or return
-// this value.
+// ended is an extra feed.Status that only liveReader.tail returns. It means that the connection must end.
 const ended feed.Status = -1
 
-// tail sends the stream changes that the change feed has buffered, and returns feed.Idle when none is left. It returns
-// feed.Stale if the data must be read from the stream instead, because some changes are missing from the buffer or
-// exceed the client's size limit. It returns the status ended if the connection must end.
+// tail sends the stream changes that the change feed has buffered. It returns one of these statuses:
+//   - feed.Idle: all changes have been sent.
+//   - feed.Stale: the caller must read the data from the stream instead. Some changes are missing from the buffer, or
+//     they exceed the client's size limit.
+//   - ended: the connection must end.
 func (r *liveReader) tail(ctx context.Context) feed.Status {
 	var buffer [usualBatch]*feed.Entry
 	for {
@@ -36,10 +37,11 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 	}
 }
 
-// relay tries to handle a wake-up of the reader cheaply, without starting a goroutine. This works for nearly all
-// wake-ups. It sends one stream change with a non-blocking write, using the SSE bytes that all readers share. Then it
-// puts the reader back to sleep and returns true. If it returns false, the reader is still awake, and the caller must
-// do the remaining work.
+// relay is the fast path for a wake-up of the reader. It needs no goroutine, and handles nearly all wake-ups.
+//
+// It sends one stream change with a non-blocking write. The change is encoded as SSE only once, and all readers share
+// those bytes. relay then puts the reader back to sleep and returns true. If it returns false, the reader is still
+// awake, and the caller must do the remaining work.
 func (r *liveReader) relay() bool {
 	if r.direct == nil || r.hasSignal() {
 		return false
@@ -100,8 +102,9 @@ func within(d time.Duration, grant access.Grant) time.Duration {
 	return min(d, time.Until(grant.Until))
 }
 
-// hangUp is called by another goroutine when the client has disconnected. That goroutine may not close the reader
-// itself. So hangUp sets a flag and makes the timer fire, and tick then ends the connection.
+// hangUp is called when the client has disconnected. It runs on a goroutine that does not own the reader, and so must
+// not close it. Instead, hangUp sets a flag and makes the timer fire. liveReader.tick then sees the flag and ends the
+// connection.
 func (r *liveReader) hangUp() {
 	r.hungUp.Store(true)
 	r.timer.Reset(0)
@@ -179,8 +182,7 @@ func batchSize(entries []*feed.Entry) int {
 	return size
 }
 
-// flush sends the given buffer to the client, and returns the buffer to the pool. It reports whether the client is
-// still there.
+// flush sends out to the client, and then gives the buffer back to the pool. It returns false if the write failed.
 func (r *liveReader) flush(out []byte) bool {
 	r.silent = false
 	err := error(nil)

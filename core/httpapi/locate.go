@@ -14,8 +14,8 @@ type locator struct {
 	records store.Seeker // nil if this server must forward reads by record number
 }
 
-// position serves requests for a subresource, such as a stream snapshot, whose URL contains an offset or a record
-// number. It converts that offset or number into a byte position, and also returns the stream's state.
+// position returns the stream's state, and the byte position that a request's URL names. The URL is that of a
+// subresource, such as a stream snapshot, and gives the position as an offset or as a record number.
 func (l *locator) position(r *http.Request, t target) (info stream.Info, at uint64, err error) {
 	if record := r.URL.Query().Get("record"); t.at == "" && record != "" {
 		return l.positionOfRecord(r, t, record)
@@ -48,8 +48,9 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 	return info, at, err
 }
 
-// findRecord translates the record number that q asks for into an offset, and stores that in q.from. If the request has
-// a Last-Event-ID header, findRecord uses the offset in that header instead of the record number in the URL.
+// findRecord translates the record number that q asks for into an offset, and stores that in q.from. An SSE client that
+// reconnects repeats its original URL, and sends its current offset in Last-Event-ID. In that case, findRecord uses
+// this offset and ignores the record number in the URL.
 //
 // current is nil on the first attempt of a read. On a retry after a trim, it is the stream's latest state.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
@@ -91,9 +92,9 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords returns the offset at which an append ended. It derives the offset from the append's record numbers,
-// because result.Next may belong to a later append (see alignDuplicate). It returns false if the lookup fails, or if
-// the stream no longer has that position.
+// endOfRecords returns the offset at which an append ended. For a producer's retry of an old append, result.Next is the
+// end of that producer's newest append instead (see alignDuplicate). So endOfRecords looks the offset up from the
+// record numbers in result. It returns false if the lookup fails, or if the stream no longer has that position.
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

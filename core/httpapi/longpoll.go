@@ -67,8 +67,8 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 // page at the timeout, and when the server drains.
 //
 // Normally poll reads the stream first, and waits only if the page is empty. If the client's offset is probably the
-// tail, poll waits first, so that readers woken by the same change can share one read. Either way, the page shows a
-// state that the stream had during the request.
+// tail, poll waits first and reads afterwards, so that readers woken by the same change can share one read. In both
+// cases poll reads at least once, so the page never shows a state from before the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, timeout)
 	for {
@@ -88,7 +88,8 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 	}
 }
 
-// awaitEvent waits for any change of the stream. It returns false at the timeout and when the server drains.
+// awaitEvent waits until the stream changes or ctx ends, and then returns true. It returns false if the timeout fires
+// or the server starts to drain first.
 func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
 	select {
 	case <-watch.Changed():
@@ -101,9 +102,9 @@ func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout 
 	return true
 }
 
-// await takes an empty page, waits for the stream to change, and adds the new data from the change feed to the page. If
-// the feed lacks some of that data, or the data exceeds maxBytes, await adds nothing and returns true. The caller must
-// then read the data from the stream.
+// await waits for the stream to change. It then adds the new data from the change feed to the given page, which must be
+// empty. If the feed lacks some of that data, or the data exceeds maxBytes, await leaves the page empty and sets stale.
+// The caller must then read the data from the stream.
 func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry
 	for {
@@ -130,8 +131,8 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 	}
 }
 
-// extend appends the data of stream changes to an empty page, which saves reading that data from the stream. The page
-// cannot grow without bound, because the change feed buffers only a limited amount for each stream.
+// extend fills an empty page with the data of the given stream changes, which saves reading that data from the stream.
+// It needs no size limit of its own, because the change feed buffers only a limited amount for each stream.
 func extend(page *store.Page, entries []*feed.Entry) {
 	for _, e := range entries {
 		page.Extend(e.Data, e.To)

@@ -89,8 +89,8 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop exempts the transfer from eviction and from the check for stalls. It does not stop the upload or download
-// itself. The caller holds memory.mu.
+// stop stops monitoring the transfer, so that it can neither be evicted nor count as stalled. The upload or download
+// itself continues. The caller holds memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -98,8 +98,8 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset changes what an eviction of the transfer will interrupt. A nil source means that the transfer cannot be
-// evicted. In either case, the transfer does not count as stalled until the next markProgress.
+// reset sets the object that is interrupted if the transfer is evicted. If source is nil, the transfer cannot be
+// evicted. Whatever source is, the transfer does not count as stalled until the next call of markProgress.
 //
 // If the transfer has already been evicted, reset ignores source and returns true.
 func (t *transfer) reset(source interrupter) (evicted bool) {
@@ -153,9 +153,9 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 // whileWaiting calls wait, a function that blocks until the server has a free resource, such as memory. The reservation
 // must be larger than freeBody.
 //
-// The client is not to blame for this delay, so the request does not count as stalled meanwhile. It can still be
-// evicted in favour of a client that uses less memory. In that case the context passed to wait is canceled, and
-// whileWaiting returns errEvicted. Otherwise it returns ctx.Err().
+// The client is not to blame for this delay, so the request that holds the reservation does not count as stalled
+// meanwhile. The request can still be evicted in favour of a client that uses less memory. An eviction cancels the
+// context passed to wait, and whileWaiting then returns errEvicted. Without an eviction, it returns ctx.Err().
 func (s *reservation) whileWaiting(ctx context.Context, wait func(context.Context)) error {
 	evictable, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -192,7 +192,8 @@ func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	return false
 }
 
-// evictStalled interrupts stalled transfers until their memory adds up to n bytes, or none is left.
+// evictStalled aborts stalled transfers, starting with the one that has been stalled longest. It stops once the aborted
+// transfers hold n bytes in total, or when no stalled transfer is left.
 func (m *memory) evictStalled(n int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -210,8 +211,9 @@ func (m *memory) evictStalled(n int64) {
 
 // markProgress records that the upload or download has made progress, and so is not stalled.
 //
-// source is what the request will read from or write to next, usually its body or its connection. If source implements
-// interrupter, the request can be evicted from now on: another request that needs the memory may call source.Interrupt.
+// source is what the request may block on next: usually the request body that it reads, or the connection that it
+// writes to. If source implements interrupter, the request can be evicted from now on. Another request that needs the
+// memory may then call source.Interrupt.
 func (s *reservation) markProgress(source any) {
 	if s.all == 0 {
 		return
@@ -229,7 +231,8 @@ func (s *reservation) markProgress(source any) {
 }
 
 // endTransfer records that the request is no longer blocked on an upload or download. Until the next call of
-// markProgress, other requests cannot abort it to get its memory. endTransfer returns true if one has already done so.
+// markProgress, other requests cannot abort it to get its memory. endTransfer returns true if the request has already
+// been aborted in that way.
 func (s *reservation) endTransfer() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
 
 // release returns all memory.

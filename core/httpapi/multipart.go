@@ -15,7 +15,7 @@ import (
 const (
 	// multipartBuffer is how many bytes of a multipart response are written to the client at a time.
 	multipartBuffer = 64 << 10
-	// multipartOverhead is the room that a write buffer gets for multipart boundaries and part headers, in bytes. It is
+	// multipartOverhead is the number of extra bytes in a write buffer for multipart boundaries and part headers. It is
 	// enough for a response with a few parts.
 	multipartOverhead = 1 << 10
 )
@@ -37,8 +37,8 @@ func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation
 	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: client}
 }
 
-// sender writes a response to the client. A write that blocks on a slow client can be interrupted to free the
-// response's memory.
+// sender writes a response to the client. While a write is blocked on a slow client, another request may abort the
+// response to get its memory.
 type sender struct {
 	w      io.Writer
 	conn   *writev.Conn

@@ -21,8 +21,8 @@ type Tails interface {
 	WakeAll() // wakes all watches
 }
 
-// Options configure a Handler. Access, Reader and Tails are required. Writer, Buckets and Changes are required unless
-// Elsewhere is set. Other fields have defaults.
+// Options configure a Handler. The fields Access, Reader and Tails are always required. The fields Writer, Buckets and
+// Changes are required unless the field Elsewhere is set. All other fields have defaults.
 type Options struct {
 	Access  access.Policy
 	Writer  store.Writer

@@ -11,11 +11,12 @@ import (
 	"ursula/core/store"
 )
 
-// responseStall is how long a client may go without reading its response. After that time, the response may be aborted
-// if other requests are waiting for memory.
+// responseStall is how long a client may read nothing before its response counts as stalled. A stalled response may be
+// aborted if other requests are waiting for memory.
 const responseStall = 5 * time.Second
 
-// writeDeadline sets the write deadline of a response, to interrupt a client that does not read.
+// writeDeadline is a function that sets the write deadline of a response. It is used to abort a write that is blocked
+// because the client does not read.
 type writeDeadline func(time.Time) error
 
 // newWriteDeadline returns the function that sets w's write deadline. Other requests call it to abort the response when
@@ -28,7 +29,7 @@ func newWriteDeadline(w http.ResponseWriter, mem *reservation) writeDeadline {
 	return http.NewResponseController(w).SetWriteDeadline
 }
 
-// Interrupt makes writes to the client fail.
+// Interrupt aborts the response. It sets a deadline in the past, which makes the current write and later ones fail.
 func (set writeDeadline) Interrupt() { _ = set(time.Unix(1, 0)) }
 
 // finish must be called after the last write of a response. It keeps the connection usable for the next request.
@@ -68,9 +69,9 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 
 // loadEvents reserves memory for a page that will be sent as SSE events, and reads the page's first piece.
 //
-// Normally it reserves memory for at most one piece. A nonzero maxRecords means that the caller will encode the whole
-// page at once. If such a page is larger than one piece, because it holds a single large record, loadEvents reserves
-// the three times its size that encoding needs.
+// Normally it reserves memory for at most one piece. But if maxRecords is not 0, the caller will encode the whole page
+// at once. Such a page exceeds one piece only if it holds a single large record. loadEvents then reserves three times
+// the page's size, because the encoding needs that much.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
@@ -81,7 +82,7 @@ func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.
 	return mem, err
 }
 
-// setTag sets the page's entity tag, a weak one for a compressed response.
+// setTag sets the ETag header to the page's entity tag. If the response will be compressed, it marks the tag as weak.
 func (p *pageWriter) setTag(head http.Header, r *http.Request, page *store.Page, q *query) {
 	tag := pageTag(page, q)
 	if p.isCompressible(page) {

@@ -12,7 +12,7 @@ import (
 	"ursula/core/stream"
 )
 
-// mode is the way in which a GET reads.
+// mode is the kind of read that a GET makes: a catch-up read, a long-poll, or SSE (events).
 type mode uint8
 
 const (
@@ -21,7 +21,8 @@ const (
 	events
 )
 
-// query holds the protocol's parameters of a GET, its target, and its grant.
+// query describes a GET of a stream. It holds the parsed URL parameters, the stream that the URL names, and the
+// request's grant.
 type query struct {
 	target    target
 	grant     access.Grant

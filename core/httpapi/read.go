@@ -91,8 +91,9 @@ func (h *readHandler) readOnce(w http.ResponseWriter, r *http.Request, q *query,
 	return h.catchUp(w, r, name, q)
 }
 
-// catchUp serves a GET without live mode: one page, which ends at the tail, or earlier if it reaches Options.PageBytes
-// or the client's limit.
+// catchUp serves a catch-up read, which responds with one page. The page ends at the tail, or earlier if it reaches the
+// client's size limit or the server's. The server's limit is Options.PageBytes, or maxRecordPage for a read by record
+// number.
 func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	limit := uint64(h.pageBytes)
 	if q.records.by != byOffset {
@@ -124,8 +125,8 @@ func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name strea
 	return nil
 }
 
-// checkPage checks the If-Match header of a catch-up read. The header matches if it lists the entity tag of the page or
-// that of the whole stream.
+// checkPage checks the If-Match header of a catch-up read. The check passes if the header lists either the page's
+// entity tag (see pageTag) or the entity tag of the whole stream.
 func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	tags, err := headerTags(r.Header, hIfMatch)
 	if err != nil || tags == nil || tags[0] == stream.AnyTag || slices.Contains(tags, pageTag(page, q)) {
@@ -200,15 +201,16 @@ func pageTag(page *store.Page, q *query) string {
 	return string(append(tag, '"'))
 }
 
-// hRetainedOffset is the earliest offset that a stream retains.
+// hRetainedOffset names the response header that gives the earliest offset that a stream retains.
 const hRetainedOffset = "Stream-Retained-Offset"
 
 func setRetainedOffset(head http.Header, info *stream.Info) {
 	head[hRetainedOffset] = []string{info.At(info.First).String()}
 }
 
-// describeStart sets Stream-Retained-Offset for a read from offset -1, to tell the client at which offset the response
-// begins. Other reads do not get the header, because a later trim would make it wrong in their cached responses.
+// describeStart sets Stream-Retained-Offset for a read from offset -1. Such a read starts at the earliest retained
+// offset, so the header tells the client where the response begins. Other reads do not get the header. Their responses
+// may be cached, and a later trim would make the cached header wrong.
 func describeStart(head http.Header, info *stream.Info, q *query) {
 	if q.earliest() {
 		setRetainedOffset(head, info)
@@ -218,14 +220,18 @@ func describeStart(head http.Header, info *stream.Info, q *query) {
 // earliest reports whether q reads from offset -1, which is also the default.
 func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by == byOffset }
 
-// relative reports whether q's start depends on what the stream still retains, so that q simply starts later after a
-// trim. That is so for a read from offset -1, and for a read of the last records (tail_records) without an explicit
-// offset.
+// relative reports whether q asks for whatever the stream still retains, and not for a fixed start. After a trim, such
+// a read simply starts later. Two kinds of read are relative:
+//   - A read from offset -1.
+//   - A read of the last records (tail_records) that has no explicit offset.
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
-// followRetention runs a read by calling serve. If a concurrent trim removes the data at which the read starts,
-// followRetention retries it, provided that the read may start later (see query.relative). It gives up if a retry fails
-// although there was no further trim. It does not retry a read from offset -1 if the stream has a snapshot.
+// followRetention runs a read by calling serve. A concurrent trim may remove the data at which the read starts.
+// followRetention then retries the read, provided that it may start later (see query.relative). It returns the error
+// instead in two cases:
+//   - A retry has failed although there was no further trim.
+//   - The read is from offset -1, and the stream has a snapshot. The error response then points the client to the
+//     snapshot.
 //
 // serve gets nil on the first attempt, and the stream's current state on retries. If serve returns an error, it must
 // not have written a response.
@@ -259,13 +265,13 @@ func wantsLines(accept []string) bool {
 	return weights[typeLines] > weights["application/json"]
 }
 
-// lines converts the messages of a JSON stream from their stored form to NDJSON, one piece of a page at a time.
+// lines is a converter from the stored form of JSON messages to NDJSON. It processes a page piece by piece.
 type lines struct {
 	out  []byte
 	held bool // the last piece ended with a comma, which is held back because it may be part of the message separator
 }
 
-// add converts the next stored bytes to NDJSON. The result is valid until the next call.
+// add converts the next piece of the page from stored form to NDJSON. The result is valid until the next call.
 func (l *lines) add(parts [][]byte) [][]byte {
 	l.out = l.out[:0]
 	for _, part := range parts {

@@ -13,7 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// tokenRecords in the Stream-Extensions header tells a client that it can read the stream by record number.
+// tokenRecords is a value of the Stream-Extensions header. It tells a client that it can read the stream by record
+// number.
 const tokenRecords = "json-record-coordinates-v1"
 
 // Errors of reads by record number.
@@ -109,7 +110,7 @@ func recordMatch(head http.Header) (*uint64, error) {
 	return &number, nil
 }
 
-// recordQuery is the part of a query that reads by record. The zero value reads by offset.
+// recordQuery holds the query parameters of a read by record number. For a read by offset, it is the zero value.
 type recordQuery struct {
 	by         recordStart
 	number     uint64 // number of the first record; with fromTail, how many records before the tail
@@ -118,7 +119,8 @@ type recordQuery struct {
 	first      uint64 // the record that the read begins with, once it is known
 }
 
-// recordStart says how a read names its first record.
+// recordStart says how a read specifies where it starts: by an offset, by a record number, or as a number of records
+// before the tail.
 type recordStart uint8
 
 const (
@@ -182,8 +184,8 @@ func (q *query) checkRecords() error {
 	return nil
 }
 
-// in returns the number of the record at which the query starts to read the given stream. It fails if that record has
-// been trimmed or is beyond the tail.
+// in returns the number of the first record that r reads from the stream that info describes. If r asks for a record by
+// number, in fails if that record has been trimmed or is beyond the tail.
 func (r *recordQuery) in(info *stream.Info) (uint64, error) {
 	first := info.FirstRecord
 	switch {
@@ -273,8 +275,8 @@ func describeRecords(head http.Header, page *store.Page, q *query, count uint64)
 	}
 }
 
-// recordsOf reads a page piece by piece, and returns a copy of its bytes. If maxRecords is not 0, it reads no further
-// piece once it has that many complete records. The result may contain more than maxRecords records.
+// recordsOf reads a page piece by piece, and returns a copy of its bytes. If maxRecords is not 0, it stops as soon as
+// it has at least that many complete records. It always copies whole pieces, so the caller must cut off any surplus.
 func recordsOf(ctx context.Context, page *store.Page, maxRecords uint64) (all []byte, _ error) {
 	if maxRecords == 0 {
 		all = make([]byte, 0, page.Next-page.From)

@@ -28,9 +28,10 @@ func (e goneOffsetError) Error() string {
 // Unwrap returns the sentinel.
 func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
 
-// suggestResume handles the error of a read whose offset does not belong to the stream (stream.ErrForeignOffset). It
-// looks up the offset at which the client should resume, and returns an error that includes that offset. It returns
-// other errors unchanged, and also returns err if the lookup fails.
+// suggestResume handles err, the error of a read. If the read's offset does not belong to the stream
+// (stream.ErrForeignOffset), it looks up the offset at which the client should resume. It puts that offset into a
+// response header and into the error that it returns. If err is any other error, or the lookup fails, it returns err
+// unchanged.
 func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t target, err error) error {
 	if !errors.Is(err, stream.ErrForeignOffset) {
 		return err

@@ -38,7 +38,8 @@ const (
 
 	allRoutes routes = 1<<iota - 1
 
-	// positioned is the set of routes whose URL can name a position in the stream, as an offset or a record number.
+	// positioned is the set of routes whose URL can contain an offset or a record number, to name a point in the
+	// stream.
 	positioned = getSnapshot | putSnapshot | deleteSnapshot | putRetention
 )
 
@@ -106,7 +107,7 @@ func IsStream(u *url.URL) bool {
 	return err == nil && t.name != "" && t.part == ""
 }
 
-// Values of the Stream-Extensions header for the extensions that can be recognized from the URL alone.
+// Values of the Stream-Extensions header. These two name the protocol extensions whose use shows in a request's URL.
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"
@@ -147,7 +148,7 @@ All requests: BASE/v1/openapi.yaml
 // descriptionPath is the URL path of docs/openapi.yaml.
 const descriptionPath = "/v1/openapi.yaml"
 
-// greet serves "/", where it explains where streams are.
+// greet serves "/" with a short text that tells the reader at which URLs the streams are.
 func greet(w http.ResponseWriter, r *http.Request) error {
 	text := strings.ReplaceAll(greeting, "ROOT", base(r)+Root)
 	return document(w, r, "text/plain; charset=utf-8", strings.ReplaceAll(text, "BASE", base(r)))

@@ -36,7 +36,8 @@ type slot struct {
 // newSlot returns a slot for a live read. The read does not count against the given budget until slot.take is called.
 //
 // newSlot also modifies the grant in two ways:
-//   - grant.Watch reports an eviction of the read as a revoked permission.
+//   - If the server evicts the read, it calls the callback that was registered with grant.Watch. To the read, this
+//     looks as if its permission had been revoked.
 //   - grant.End releases the slot.
 func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	s := new(slot)
@@ -84,9 +85,9 @@ func (s *slot) Evict() bool {
 	return true
 }
 
-// revoke tells the live read to end, as if its permission had been revoked. It returns true if the read has not
-// released its slot yet. One call may not be enough, because the read may be blocked in a write or may not have
-// registered its callback yet.
+// revoke tells the live read to end, as if its permission had been revoked. It returns true if the read still holds its
+// slot, in which case Evict calls it again later. One call may not be enough, because the read may be blocked in a
+// write, or may not have registered its callback with Grant.Watch yet.
 func (s *slot) revoke() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

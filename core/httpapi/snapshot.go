@@ -163,7 +163,7 @@ func (h *snapshotHandler) deleteSnapshot(r *http.Request, t target) error {
 	return errNeededSnapshot
 }
 
-// setSnapshot sets the offset and digest of the stream's snapshot, if it has one.
+// setSnapshot sets the response headers with the offset and digest of the stream's snapshot, if the stream has one.
 func setSnapshot(head http.Header, info *stream.Info) {
 	if info.Snapshot != nil {
 		head[hSnapshotOffset] = []string{info.At(info.Snapshot.At).String()}

@@ -9,7 +9,7 @@ import (
 	"ursula/core/stream"
 )
 
-// streamList is a page of the list of a bucket's streams.
+// streamList is the JSON response to a request that lists a bucket's streams. A long list takes several responses.
 type streamList struct {
 	Bucket  string           `json:"bucket_id"`
 	Prefix  string           `json:"prefix"`
@@ -79,8 +79,8 @@ func (h *streamLister) serve(w http.ResponseWriter, r *http.Request, t target) e
 	return writeJSON(w, list)
 }
 
-// anySuffix is the wildcard that matches any text in the access policy's name patterns. To authorize a listing, the
-// handler asks the policy about the listing's prefix followed by anySuffix.
+// anySuffix is the wildcard that matches any text in the access policy's name patterns. A listing reveals all names
+// with a given prefix. So to authorize it, the handler asks the policy about that prefix followed by anySuffix.
 const anySuffix = "**"
 
 // entryOf returns the JSON object that describes a stream in a listing.

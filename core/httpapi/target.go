@@ -37,9 +37,9 @@ const (
 	partBuckets     = "buckets"      // of the server
 )
 
-// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. A stream with an
-// affinity key cannot have one of these names. For example, /{bucket}/a/snapshot would otherwise mean both the snapshot
-// of stream "a" and the stream "snapshot" with the affinity key "a".
+// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. They are forbidden as
+// the last segment of a stream name that has an affinity key, because the URL would be ambiguous. For example,
+// /{bucket}/a/snapshot could mean the snapshot of stream "a", or the stream "snapshot" with the affinity key "a".
 var streamParts = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
 
 const (
@@ -91,7 +91,9 @@ func parseTarget(u *url.URL) (target, error) {
 	return bucketTarget(segments[0], segments[1:])
 }
 
-// subresource returns the path of a subresource of a stream, with an optional offset and query.
+// subresource returns the URL path of one of the stream's subresources. part is the subresource's name. at is an offset
+// and query is a query string; both may be empty. In the built-in bucket, the offset goes into the query. In other
+// buckets, it is the last path segment.
 func (t target) subresource(part, at, query string) string {
 	path := t.url + "/" + part
 	if t.bucket == stream.DefaultBucket {
@@ -253,7 +255,7 @@ func streamName(path string) (stream.Name, error) {
 	return stream.MakeName(stream.DefaultBucket, path)
 }
 
-// publicURL is Options.PublicURL. It may be empty.
+// publicURL is the URL under which clients reach the server, as configured in Options.PublicURL. It may be empty.
 type publicURL string
 
 // base returns the server's URL for use in links: the configured public URL, or else the URL that the request used.

@@ -43,8 +43,8 @@ func (g *requestTracker) leave() {
 	}
 }
 
-// wait blocks until no request is active. It returns ctx's error if ctx ends first. Call it only after g.draining is
-// set, because only then does the last request signal g.drained.
+// wait blocks until no request is active. It returns ctx's error if ctx ends first. Set g.draining before calling wait.
+// Otherwise the last request to finish does not signal g.drained, and wait is not woken.
 func (g *requestTracker) wait(ctx context.Context) error {
 	for g.active.Load() > 0 {
 		select {

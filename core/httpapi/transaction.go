@@ -67,7 +67,8 @@ func acknowledge(c *stream.Command, result *stream.Result) frameResult {
 	return a
 }
 
-// transactionBody reads the appends of a transaction, and authorizes each for its stream.
+// transactionBody reads a transaction's request body, and stores its appends in c. For each append, it checks that the
+// client may append to that stream.
 func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, t target) error {
 	contentType, err := parseContentType(r.Header)
 	if err == nil && !stream.IsJSON(contentType) {
@@ -138,8 +139,8 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 
 // expect reads the given JSON tokens from d, and fails on any other token. A nil token stands for the end of the input.
 //
-// It is meant for documents with a single array, such as {"operations": [...]}. The parameter list is that array's key,
-// and is used only in the error message.
+// It is meant for documents with a single array, such as {"operations": [...]}. The argument named "list" is the key of
+// that array ("operations" in the example). It is used only in the error message.
 func expect(d *json.Decoder, list string, tokens ...json.Token) error {
 	for _, want := range tokens {
 		token, err := d.Token()

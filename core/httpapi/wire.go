@@ -15,8 +15,8 @@ import (
 type wire interface {
 	// send writes p now. It fails if the client has left or does not read.
 	send(p []byte) error
-	// begin writes the first bytes of an SSE event, and a later call of send writes the rest. If the connection ends
-	// before that, the client sees an error.
+	// begin writes the first bytes of an SSE event. A later call of send must complete the event. If the connection
+	// ends while the event is incomplete, the client sees an error, and not a normal end of the response.
 	begin(p []byte) error
 	// end ends the response.
 	end()
@@ -54,7 +54,7 @@ func (c rawWire) awaitEnd(gone func()) {
 	}
 }
 
-// sseConns holds the state that all SSE connections share, both those of one stream and those that follow many.
+// sseConns holds the state that all SSE connections share, whether they read one stream or follow many streams.
 type sseConns struct {
 	hangups socket.Hangups // of clients over HTTP/1.1
 	rotate  time.Duration
@@ -142,8 +142,9 @@ func (s *servedWire) Interrupt() { _ = s.ctl.SetWriteDeadline(time.Unix(1, 0)) }
 
 func (s *servedWire) end() { close(s.ended) }
 
-// wait blocks until end is called. If the response stops inside an event and the client (ctx) is still connected, it
-// aborts the connection, so that the client does not mistake the partial event for a complete one.
+// wait blocks until end is called. ctx is the request's context, which ends when the client disconnects. If only part
+// of an event has been sent and the client is still connected, wait aborts the connection. Otherwise the client could
+// mistake the partial event for a complete one.
 func (s *servedWire) wait(ctx context.Context) {
 	<-s.ended
 	if s.begun && ctx.Err() == nil {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// BucketUsage is a bucket's usage in one group, or the sum over all groups. It is derived from the log, so each
-// acknowledged write counts exactly once, even after failures.
+// BucketUsage is a bucket's usage in one group, or the sum over all groups. The state machine counts usage as it
+// applies the log. So each acknowledged write counts exactly once, even after a crash or a change of leader.
 type BucketUsage struct {
 	Streams int64 // visible streams and pending forks
 	Bytes   int64 // stored bytes, including those of deleted streams that forks still read
@@ -29,8 +29,9 @@ func (u *BucketUsage) Add(v BucketUsage) {
 	u.ByteHours += v.ByteHours
 }
 
-// account is the usage of a bucket in this group. Accounts are shared with Raft snapshots, so they are copy-on-write:
-// one whose generation is older than Machine.generation must be copied before it is changed.
+// account is the usage of a bucket in this group. Raft snapshots share accounts with the machine, so accounts are
+// copy-on-write. Machine.generation is the copy-on-write counter. An account with a lower value in its generation field
+// may be shared, and must be copied before it is changed.
 type account struct {
 	generation uint32
 	streams    int64 // this count and bytes can be recomputed from the streams
@@ -41,7 +42,8 @@ type account struct {
 	stored     [2]uint64 // integral of bytes over milliseconds, as 128 bits with the high word first
 }
 
-// advance adds the period from a.time until now to the integral of stored bytes over time.
+// advance brings the account's byte-hours up to date. It adds the stored bytes, multiplied by the milliseconds from
+// a.time to now, to the total in a.stored.
 func (a *account) advance(now int64) {
 	if now <= a.time {
 		return // a clock may go back
@@ -63,14 +65,15 @@ func (a account) usage(now int64) BucketUsage {
 	}
 }
 
-// accountOf returns a modifiable account for a stream's bucket, advanced to the time of the current command.
+// accountOf returns the account of a stream's bucket, which the caller may modify. It first brings the account's
+// byte-hours up to the time of the current command.
 func (m *Machine) accountOf(name Name) *account {
 	a := m.mutableAccount(name)
 	a.advance(m.now)
 	return a
 }
 
-// mutableAccount returns a modifiable account for a stream's bucket, without advancing its time.
+// mutableAccount is like accountOf, but does not bring the account's byte-hours up to date.
 func (m *Machine) mutableAccount(name Name) *account {
 	bucket := name.Bucket()
 	a, ok := tree(&m.accounts).Get(bucket)
@@ -104,8 +107,8 @@ func (m *Machine) countWritten(s *state, n int) {
 	a.written += uint64(n)
 }
 
-// isVisible reports whether the stream is neither deleted nor recorded as expired. It is also true for a pending fork,
-// although clients cannot see that fork yet.
+// isVisible reports whether the stream is neither deleted nor recorded as expired. Despite its name, it also returns
+// true for a pending fork, which clients cannot see yet.
 func (s *state) isVisible() bool { return !s.deleted && s.expiredAt == 0 }
 
 // stored returns the number of bytes that the stream still stores. Bytes that a fork inherits from its source do not
@@ -130,7 +133,8 @@ func (m *Machine) closeAccount(bucket string) {
 // release 0.2, which does not keep these totals for that bucket. The replicas could therefore disagree on them.
 func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucket || level >= 2 }
 
-// startBuiltInTotals resets the totals of the built-in bucket when the group reaches feature version 2.
+// startBuiltInTotals sets the built-in bucket's cumulative totals (appends, bytes written, byte-hours) to zero. It runs
+// when the group reaches feature version 2, so that all replicas count from the same values (see hasTotals).
 func (m *Machine) startBuiltInTotals() {
 	u := m.BucketUsage(DefaultBucket, m.now)
 	tree(&m.accounts).Set(DefaultBucket, &account{generation: m.generation, streams: u.Streams, bytes: u.Bytes, time: m.now})
@@ -204,8 +208,9 @@ func (m *Machine) Added(c *Command) int64 {
 //   - The new snapshot is no larger than all stored bytes before its position.
 //   - The snapshot grows by no more than the stored bytes between its old and its new position.
 //
-// Each stored byte exempts at most one byte of snapshot, so a client that never trims can at most double the stream's
-// size. A stream with forks gets no exemption, because trimming it frees nothing.
+// A client that never trims gains little from this exemption. Each stored byte lets at most one byte of snapshot pass
+// the quota check, so the stream's size can at most double. A stream with forks gets no exemption, because trimming it
+// frees nothing.
 func (s *state) addedBySnapshot(next *Published) int64 {
 	var old Published
 	if p := s.readExtra().snapshot; p != nil {

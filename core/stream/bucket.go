@@ -36,9 +36,9 @@ const (
 // Gates is the prefix of the metadata keys that store creation fences. The key of a bucket's fence is this prefix
 // followed by the bucket's name.
 //
-// The key without a name stores the highest epoch at which any fence was removed. A bucket without a fence is treated
-// as if its fence had been closed at that epoch. So a delayed command, which has an older epoch, cannot reopen a
-// deleted bucket.
+// One more entry has the bare prefix as its key. It stores the highest epoch at which any fence was removed. A bucket
+// without a fence is treated as if its fence had been closed at that epoch. So a delayed command, which has an older
+// epoch, cannot reopen a deleted bucket.
 const Gates = "gate/"
 
 // BuiltInConfigured is the key of a metadata entry that acts as a flag: the built-in bucket may have settings. The
@@ -49,7 +49,8 @@ const Gates = "gate/"
 // split copy the entry to the child group (see inEachGroup).
 const BuiltInConfigured = Gates + DefaultBucket
 
-// fence returns the epoch of a bucket's creation fence, and whether the fence is open.
+// fence returns the epoch at which a bucket's creation fence last changed, and whether the fence is open. A missing
+// fence counts as closed (see Gates for its epoch).
 func (m *Machine) fence(bucket string) (epoch uint64, open bool) {
 	e, ok := tree(&m.metadata).Get(Gates + bucket)
 	if !ok {

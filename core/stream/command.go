@@ -14,8 +14,8 @@ import (
 type Command struct {
 	Op  Op
 	Now int64 // Unix milliseconds, stamped by the leader
-	// Term is the term of the command's log entry. The engine sets it when it applies
-	// the entry, so it is not encoded. 0 for an engine without terms.
+	// Term is the Raft term of the command's log entry, or 0 if the engine has no terms. It is not encoded, because the
+	// engine sets it when it applies the entry.
 	Term  uint64
 	Index uint64 // log index of the entry; like Term, set by the engine and not encoded
 	// Hashed holds the stream digest that HashAhead precomputed for this command's data, or nil. It is not encoded.
@@ -49,7 +49,8 @@ type Command struct {
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
 
-	// Fields for stream snapshots, and for forks of trimmed streams. Such a fork inherits its source's snapshot.
+	// The following fields describe stream snapshots and trims. A command that creates a fork of a trimmed stream uses
+	// them too, because the fork inherits its source's stream snapshot and first untrimmed position.
 	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
 	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
 	First    Mark       // OpCreate and OpRetain: the first inherited byte
@@ -84,8 +85,8 @@ type Command struct {
 	BucketEpoch uint64
 }
 
-// Level returns the feature version that a group needs before the command may be proposed. Replicas that do not support
-// that version cannot read the command.
+// Level returns the lowest feature version at which the command may be proposed. It depends on the operation and on the
+// fields that are set. Replicas that do not support that version cannot read the command.
 func (c *Command) Level() uint64 {
 	var fields uint64
 	switch {
@@ -102,7 +103,8 @@ func (c *Command) Level() uint64 {
 }
 
 // Resendable reports whether the command may be proposed again after an unknown outcome. That is so if applying it
-// twice is harmless, or if all its appends have a producer, whose sequence number reveals a duplicate.
+// twice is harmless, or if each of its appends names a producer. The state machine then recognises a repeated append by
+// the producer's sequence number.
 func (c *Command) Resendable() bool {
 	if len(c.Appends) > 0 {
 		return !slices.ContainsFunc(c.Appends, func(a Command) bool { return a.Producer.ID == "" })
@@ -137,8 +139,8 @@ func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
 // inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. They hold what a fork inherits
 // from a trimmed source: the source's stream snapshot, and its first untrimmed position. Only a command that creates a
-// fork may set them. The positions must be in this order: First, the snapshot, the point at which the fork diverges.
-// They may be equal.
+// fork may set them. The positions must satisfy c.First.Position <= c.Snapshot.At <= c.Fork.At, and the snapshot's
+// content must fit in c.Data.
 func (c *Command) inheritsFit() bool {
 	if c.Fork == nil {
 		return c.Snapshot == nil && c.First == Mark{}
@@ -147,7 +149,8 @@ func (c *Command) inheritsFit() bool {
 	return c.First.Position <= c.Fork.At && (p == nil || p.Size <= uint64(len(c.Data)) && c.First.Position <= p.At && p.At <= c.Fork.At)
 }
 
-// endsFit reports whether Ends are ascending positions inside Data.
+// endsFit reports whether the record ends in c.Ends are valid. They must be strictly ascending, above 0, and below
+// len(c.Data).
 func (c *Command) endsFit() bool {
 	last := uint64(0)
 	for _, end := range c.Ends {
@@ -190,8 +193,8 @@ func (l Expiry) idle() int64 { return min(l.TTL, maxTTL) * 1000 }
 // Slack returns the number of milliseconds that are added to a sliding TTL before the stream expires.
 //
 // A read renews the TTL, but a renewal is a write to the log. To limit such writes, a read records a renewal only if
-// the last recorded use is at least Slack old. So the recorded time can be up to Slack behind the latest read. Without
-// the addition, the stream could expire too early.
+// the last recorded use is at least Slack old. So the recorded time can be up to Slack behind the latest read. Adding
+// Slack to the TTL makes up for that, so that the stream never expires less than its TTL after a read.
 func (l Expiry) Slack() int64 { return l.idle() / slackShare }
 
 // Forever returns the expiry of a stream that never expires.
@@ -221,7 +224,7 @@ type Flush struct {
 	Ranges []FlushedRange
 }
 
-// FlushedRange is a stream's range inside an object.
+// FlushedRange says where the bytes [From, To) of a stream are stored in a cold object. ID is the stream's incarnation.
 type FlushedRange struct {
 	Name   Name
 	ID     uint64
@@ -243,7 +246,7 @@ type MetadataCheck struct {
 	Version uint64
 }
 
-// MetadataSet writes an entry, or deletes it when Value is nil.
+// MetadataSet writes a metadata entry, or deletes the entry if Value is nil.
 type MetadataSet struct {
 	Key   string
 	Value []byte

@@ -85,7 +85,8 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	return append(appendOptional(dst, c), tagEnd)
 }
 
-// appendOptional encodes the fields that an ordinary append does not use.
+// appendOptional encodes the less common fields of c. They are all zero in a plain append, which has no options such as
+// a condition or an identity.
 func appendOptional(dst []byte, c *Command) []byte {
 	if c.Fork != nil {
 		dst = appendFork(append(dst, tagFork), c.Fork)
@@ -295,7 +296,7 @@ func appendTagged[T ~string | ~[]byte](dst []byte, tag byte, v T) []byte {
 	return appendBytes(append(dst, tag), v)
 }
 
-// appendNumber encodes an optional number. Unlike appendTaggedUint, it also encodes 0.
+// appendNumber encodes the tag and *v, or nothing if v is nil. Unlike appendTaggedUint, it does not omit the value 0.
 func appendNumber(dst []byte, tag byte, v *uint64) []byte {
 	if v == nil {
 		return dst
@@ -310,8 +311,8 @@ func appendTaggedUint(dst []byte, tag byte, v uint64) []byte {
 	return binary.AppendUvarint(append(dst, tag), v)
 }
 
-// A batch is the content of one log entry: a version byte, then each command prefixed by its length
-// (docs/internals/formats/command.md).
+// batchVersion is the first byte of a batch, which is the content of one log entry. The commands follow that byte, each
+// prefixed by its length (docs/internals/formats/command.md).
 const batchVersion = 2
 
 // migratedBatchVersion has the same layout as batchVersion. The separate number makes release 0.2 refuse the batch,

@@ -85,9 +85,9 @@ func (r *Result) Version() (v Version, ok bool) {
 // there is no Info. The Info is added in two cases:
 //   - r.Next carries another incarnation than the current one. That happens for a stream migrated from release 0.1, and
 //     for a fork or a restored stream that has not grown yet.
-//   - The append added no bytes (grew is false). The receiver of such a result trusts it only if it has an Info, and
-//     otherwise sends no ETag. The reason is that a leader of release 0.2 never adds the Info, even if r.Next has the
-//     wrong incarnation.
+//   - The append added no bytes (grew is false). A leader of release 0.2 never adds the Info to such a result, even if
+//     r.Next has the wrong incarnation. So the node that answers the client cannot trust r.Next alone, and sends an
+//     ETag only if the result has an Info.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()
@@ -95,7 +95,8 @@ func (s *state) versioned(r Result, grew bool) Result {
 	return r
 }
 
-// checkCondition checks a command's condition against the stream, or against its attributes.
+// checkCondition checks a command's If-Match and If-None-Match tags. For OpAttributes it compares them with the ETag of
+// the stream's attributes, and for other commands with the stream's ETag.
 func (s *state) checkCondition(c *Command) error {
 	switch {
 	case c.If == nil:

@@ -114,7 +114,8 @@ func sameConfiguration(s *state, c *Command) bool {
 		(s.expiry == c.Expiry || c.Fork != nil && c.Fork.Inherits)
 }
 
-// sameType reports whether an OpCreate matches the stream's content type. A request for a fork may omit the type.
+// sameType reports whether an OpCreate matches the stream's content type. If the command has no content type, a fork
+// matches any type, and an ordinary stream must have DefaultContentType.
 func sameType(s *state, c *Command) bool {
 	switch {
 	case c.ContentType != "":
@@ -125,8 +126,8 @@ func sameType(s *state, c *Command) bool {
 	return sameMedia(s.media.contentType, DefaultContentType)
 }
 
-// sameFork reports whether a request matches an existing fork. It compares only the fields that the client chose, not
-// the source's incarnation, the resolved position or the id of the reference (Ref).
+// sameFork reports whether the fork that an OpCreate asks for matches the existing stream s. It compares only what the
+// client chose. It ignores the fields that the server filled in, such as SourceID, At and Ref.
 func sameFork(s *state, asked *Fork) bool {
 	kept := s.fork
 	if kept == nil || asked == nil {
@@ -146,7 +147,8 @@ func (s *state) requested() Offset {
 	return s.fork.Requested
 }
 
-// store appends the command's data to the stream's hot bytes, and advances the tail.
+// store appends the command's data to the stream's hot bytes, and advances the tail. It returns the data as it is held
+// in the stream's ring.
 func (m *Machine) store(s *state, c *Command) []byte {
 	m.extendCountAndDigest(s, c)
 	return m.keepData(s, c.Data, c.Ends)
@@ -161,8 +163,8 @@ func (m *Machine) keepData(s *state, data []byte, ends []uint64) []byte {
 	return stored
 }
 
-// createdEvent returns the event for a new stream. data is its initial content, or nil if readers must read that from the
-// stream.
+// createdEvent returns the event for a new stream. data is the stream's initial content. It is nil if the event does
+// not carry the content, and live readers must then read the stream itself.
 func createdEvent(s *state, data []byte) Event {
 	return Event{Name: s.name, ID: s.present(), From: s.base(), To: s.tail, Data: data, Closed: s.closed}
 }

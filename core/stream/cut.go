@@ -28,9 +28,9 @@ type Base struct {
 	Index uint64
 	// Committed is true if the group's state and this checkpoint are known to agree on where stream bytes are stored.
 	//
-	// They can disagree for a while. A checkpoint writes unflushed bytes to cold objects, and the state learns these
-	// locations only from a later OpFlush. If another leader wrote the checkpoint, it is unknown whether that OpFlush
-	// was committed.
+	// They can disagree for a while. While a leader writes a checkpoint, it also writes unflushed bytes to cold
+	// objects. The checkpoint has their locations at once, but the state gets them only from a later OpFlush. If
+	// another leader wrote the checkpoint, it is unknown whether that OpFlush was committed.
 	//
 	// If Committed is false, the next checkpoint also includes the streams that were flushed after Index, because their
 	// locations may differ.
@@ -64,8 +64,9 @@ func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 // At tells the machine the log index of its last applied command. Call it after reading a portable Raft snapshot, which
 // does not store log indexes. At does nothing if the machine already has a log index.
 //
-// The machine still does not know at which earlier log index each stream last changed. So if the previous checkpoint is
-// older than the given index, the next checkpoint includes all streams (see Cut.Full).
+// At cannot recover the log index at which each stream last changed. So if the previous checkpoint was taken before the
+// given index, the machine cannot tell which streams have changed since. In that case, the next checkpoint includes all
+// streams (see Cut.Full).
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.stampFloor = index, index
@@ -107,8 +108,8 @@ func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {
 	return s.state.flushCandidate(max(from, s.state.flushed()), limit)
 }
 
-// Entry appends the stream's encoded entry to dst. The given extents must say where all of its unflushed bytes were
-// written.
+// Entry encodes the stream entry for the checkpoint, and appends it to dst. The caller must already have written all of
+// the stream's unflushed bytes to cold objects, and passes their locations in extents.
 func (s *Changed) Entry(dst []byte, extents []Extent) []byte {
 	flushed := *s.state
 	flushed.cold = slices.Clip(flushed.cold)
@@ -134,7 +135,7 @@ func (c *Cut) Time() int64 { return int64(c.snapshot.counters[4]) }
 // Newest returns the highest incarnation that the group has allocated.
 func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 
-// Garbage returns the cold objects that the state no longer references.
+// Garbage returns the numbers of the cold objects that no stream references any more, and that await deletion.
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
 // Claim returns the slots that the group owns after a split. It returns nil if the group was never the parent or the

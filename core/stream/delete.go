@@ -40,7 +40,7 @@ func (m *Machine) retire(s *state) {
 	}
 }
 
-// touch renews a sliding TTL after a read.
+// touch applies OpTouch: it records that a client has read the stream, which renews a sliding TTL.
 func (m *Machine) touch(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {

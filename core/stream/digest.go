@@ -45,7 +45,7 @@ func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 const initialState = "\x6a\x09\xe6\x67\xbb\x67\xae\x85\x3c\x6e\xf3\x72\xa5\x4f\xf5\x3a" +
 	"\x51\x0e\x52\x7f\x9b\x05\x68\x8c\x1f\x83\xd9\xab\x5b\xe0\xcd\x19"
 
-// newDigest returns the digest of no bytes.
+// newDigest returns an empty digest, which will cover a stream's bytes from the given position on.
 func newDigest(from uint64) *Digest {
 	d := &Digest{From: from}
 	copy(d.state[:], initialState)
@@ -153,7 +153,9 @@ func HashAhead(entry []byte, digestOf func(Name) *Digest) (ahead map[int]*Hashed
 	return ahead
 }
 
-// digestBefore returns the digest of the stream to which a command adds data, or nil if there is none.
+// digestBefore returns the digest that c.Data will extend: the stream's current digest for an append, and an empty
+// digest for a create. It returns nil for other commands, if c.Data begins with a stream snapshot, or if the stream has
+// no digest.
 func (c *Command) digestBefore(digest func(Name) *Digest) *Digest {
 	switch {
 	case c.Snapshot != nil: // Data begins with the snapshot, not with the stream's bytes

@@ -1,7 +1,7 @@
 package stream
 
-// Entry is a stream as a checkpoint recorded it, with all its bytes in cold objects. Its methods may be called
-// concurrently.
+// Entry is a stream entry that was read from a checkpoint. It has no hot bytes: the stream's data is in cold objects.
+// Its methods may be called concurrently.
 type Entry struct{ state *state }
 
 // DecodeEntry decodes the output of Changed.Entry. The error wraps ErrCodec.
@@ -14,7 +14,8 @@ func DecodeEntry(entry []byte) (Entry, error) {
 	return Entry{s}, nil
 }
 
-// Stat describes the stream as clients see it at now. It returns ErrNotFound or ErrGone.
+// Stat describes the stream as clients see it at the time now. It returns ErrGone if the stream is soft-deleted, or has
+// expired but still has forks. For any other expired stream, and for a pending fork, the error matches ErrNotFound.
 func (e Entry) Stat(now int64) (Info, error) {
 	if err := e.state.readable(now); err != nil {
 		return Info{}, err
@@ -54,7 +55,8 @@ const (
 	ForGrace                      // the stream has expired, and is in its grace period
 )
 
-// EachRetained calls visit for each stream that still stores deleted, trimmed or expired bytes, with the reason.
+// EachRetained calls visit for each stream that still stores bytes although they were deleted, trimmed or have expired.
+// It passes the stream's name, and the reason why the bytes are kept.
 func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	s.streams.eachRetained(func(st *state) bool {
 		switch extra := st.readExtra(); {
@@ -68,7 +70,7 @@ func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	})
 }
 
-// Lent counts the references that child groups hold to this group's cold objects.
+// Lent counts the shared object references that the children of splits hold to this group's cold objects.
 func (s *Snapshot) Lent() (n int) {
 	for _, l := range s.shared {
 		n += len(l.objects)

@@ -10,13 +10,13 @@ import (
 // An expired stream is invisible to clients, and its name can be reused. Its state is still kept for a grace period,
 // because the leader's clock may be wrong. If the clock is corrected in that time, the stream becomes visible again.
 
-// clockCorrection is a number of milliseconds. If the time goes back by more than this between commands, the machine
-// concludes that a wrong clock was corrected. Smaller backward steps are normal: commands are timestamped before they
-// are ordered in the log, and the clocks of leaders differ.
+// clockCorrection is the largest backward step of time between commands that counts as normal, in milliseconds. After a
+// larger step, the machine concludes that a wrong clock was corrected. Small backward steps occur because commands are
+// timestamped before they are ordered in the log, and the clocks of leaders differ.
 const clockCorrection = 60 * 1000
 
 // expire applies OpExpire: it records whether a stream has expired, and removes it after its grace period. It does
-// nothing if the command came too early.
+// nothing if neither step is due at the command's timestamp.
 func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok {
@@ -92,9 +92,9 @@ func (s *state) nextCheck(now, maxGrace int64) int64 {
 	}
 }
 
-// incarnationGap is how many incarnations each group skips after a restore, so that it reuses none of the original
-// cluster's. It must exceed the number of streams that a group of that cluster may have created after its last
-// checkpoint.
+// incarnationGap is how many incarnation numbers each group skips after a restore. The original cluster may have
+// created streams after its last checkpoint, and the restored cluster must not reuse their incarnations. So the gap
+// must exceed the number of such streams in any one group.
 const incarnationGap = 1 << 28
 
 // IncarnationFloor returns the number above which a restored cluster allocates incarnations. highestUsed is the highest
@@ -113,9 +113,10 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 const AllOffsets = math.MaxUint64
 
 // Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream, and new bytes at the
-// same positions must not get the offsets of the lost ones. An offset consists of a position and an incarnation. So
-// Renew gives each stream a new incarnation above floor, for the bytes that are appended from now on. Offsets up to
-// each stream's tail stay valid. Streams that are created later also get incarnations above floor.
+// same positions must not get the offsets of the lost ones. An offset consists of a position and an incarnation, so
+// Renew gives each stream a new incarnation for the bytes that are appended from now on. The new incarnations are above
+// floor, which exceeds those of earlier clusters (see IncarnationFloor). Offsets up to each stream's tail stay valid.
+// Streams that are created later also get incarnations above floor.
 //
 // unsureFrom lists the streams whose last bytes the original cluster may never have committed. It maps each stream to
 // the position at which those bytes start. Those bytes get new offsets too, because clients of the original cluster may
@@ -141,8 +142,9 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 // A time in the heap may be earlier than the stream's real deadline, because renewing a TTL does not update the heap.
 // That is harmless: Machine.Due checks the stream, and inserts it again with the correct time.
 //
-// A time in the heap must never be later than the real deadline, or the stream would be handled too late. A clock
-// correction, for example, can cause such times. deadlines.renew then rebuilds the heap.
+// A time in the heap must never be later than the real deadline, or the stream would be handled too late. If the real
+// deadlines may have moved to earlier times, for example after the clock was set back, deadlines.renew rebuilds the
+// heap.
 type deadlines struct {
 	lazyQueue[deadline]
 	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines
@@ -163,8 +165,8 @@ func (d *deadlines) watch(s *state) {
 	}
 }
 
-// renew rebuilds the heap of deadlines if the heap could make an OpExpire come too late. A time in the heap can be
-// later than the stream's real deadline for two reasons:
+// renew rebuilds the heap if a time in it may be later than the stream's real deadline, because the stream's OpExpire
+// would then come too late. That can happen for two reasons:
 //   - The clock was set back (see clockCorrection).
 //   - The maximum grace period, which is the argument grace, was reduced.
 func (d *deadlines) renew(m *Machine, now, grace int64) {

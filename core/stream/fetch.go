@@ -21,7 +21,8 @@ type Fetch struct {
 	all   bool // first verify the whole index: a split reads all of it, and cannot be undone if it hits damage
 }
 
-// Fetch returns a Fetch for the entries that an operation on a stream needs, or nil if they are all cached.
+// Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
+// those of its internal streams. It returns nil if they are all cached.
 func (m *Machine) Fetch(name Name) *Fetch { return m.fetch(nil, name) }
 
 // FetchEntry is Fetch for the commands of a log entry.
@@ -75,15 +76,15 @@ func (m *Machine) orNewFetch(f *Fetch) *Fetch {
 	return &Fetch{disk: m.streams.disk, refs: m.streams.disk.retain()}
 }
 
-// Release releases the index tables of a Fetch on which Read will not be called.
+// Release releases the index tables that f holds. Call it if you will not call Read, which releases them itself.
 func (f *Fetch) Release() {
 	if f != nil {
 		f.refs.release()
 	}
 }
 
-// companions returns the names of the internal streams that a command on s may also change: the content of its stream
-// snapshot, and a fork's copy of its inherited bytes.
+// companions returns the names of the internal streams that a command on s may also change. There are at most two: one
+// holds the stream snapshot of s, and the other holds the copy of the inherited bytes if s is a fork.
 func (s *state) companions() (names []Name) {
 	if s.extra != nil && s.extra.snapshot != nil {
 		names = append(names, s.name.Snapshot())
@@ -138,9 +139,10 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned holds the key ranges of the index that FetchDue has already searched for streams that need an OpExpire. The
-// next FetchDue can skip these ranges: the streams in them are now cached, so Machine.Due tracks their deadlines. After
-// a spill the ranges must be searched again, because the spill may have dropped those streams from the cache.
+// scanned lets FetchDue continue where its last search ended. The index has keys that sort streams by their expiry
+// times, and scanned holds the ranges of those keys that were already searched. The streams in these ranges are now
+// cached, so Machine.Due tracks their deadlines, and FetchDue can skip them. After a spill the ranges must be searched
+// again, because the spill may have dropped those streams from the cache.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
@@ -171,7 +173,8 @@ func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 	return &Fetch{disk: disk, refs: disk.retain(), due: scan}
 }
 
-// read adds to f the names of up to d.limit streams that need an OpExpire.
+// read searches the index for streams that need an OpExpire at d.now, and adds their names to f, up to d.limit names.
+// It sets d.next to the time at which the next search is due.
 func (d *dueScan) read(f *Fetch) error {
 	d.next = 0
 	for i, want := range [...]struct {

@@ -15,8 +15,8 @@ import (
 // immediately.
 //
 // In two cases flush rejects all ranges, because the object may no longer exist:
-//   - The object's number is not above that of every earlier flush, as in a repeated command. The object may have
-//     become garbage and been deleted meanwhile.
+//   - An earlier flush had the same or a higher object number, for example because this command is a repeat. The object
+//     may have become garbage and been deleted meanwhile.
 //   - The object got its number in an earlier Raft term than that of the command's log entry. A leader treats unknown
 //     objects of earlier terms as orphans, and so may have deleted this one.
 func (m *Machine) flush(c *Command) Result {
@@ -58,7 +58,7 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 }
 
 // replaceRanges replaces consecutive flushed ranges of a stream by the single range r, after a compaction. It returns
-// false unless r starts and ends at boundaries of existing ranges. Bytes that are cached in memory stay there.
+// false unless r starts and ends at boundaries of existing ranges. It evicts no hot bytes.
 func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	first, start := s.coldFrom(r.From)
 	last, _ := s.coldFrom(r.To - 1)
@@ -73,7 +73,8 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	return true
 }
 
-// sweep removes deleted objects from the garbage list.
+// sweep applies OpSweep: it removes the given cold objects from the garbage list, after they were deleted from the
+// object store.
 func (m *Machine) sweep(objects []uint64) Result {
 	left := make([]uint64, 0, len(m.garbage))
 	for _, id := range m.garbage {
@@ -114,7 +115,7 @@ func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	return ok && st.id == id && st.readExtra().start.Position <= from
 }
 
-// Live describes the data in a cold object that streams still reference.
+// Live describes the live data of one cold object: the flushed ranges in it that streams still reference.
 type Live struct {
 	Ranges int
 	Bytes  int64 // in the ranges
@@ -134,8 +135,8 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 // EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name order, until visit
 // returns false. It may visit other streams too. The argument of visit is valid only during that call.
 //
-// To save time, it skips the index tables whose rows all predate the given objects. Such rows cannot refer to the
-// objects.
+// To save time, it skips an index table if all of the table's rows are older than the oldest of the given objects. A
+// row cannot refer to an object that was flushed after the row was written.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
 	since := s.clock
 	for id := range objects {
@@ -149,7 +150,8 @@ func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) b
 // FewRanges is the largest number of flushed ranges that a stream can have without counting as fragmented.
 const FewRanges = 4
 
-// EachFragmented is like EachFlushedTo for the streams with more than FewRanges ranges, in any order.
+// EachFragmented calls visit for each stream that has more than FewRanges flushed ranges, in no particular order. The
+// argument of visit is valid only during that call.
 func (s *Snapshot) EachFragmented(visit func(*Flushed) bool) {
 	var f Flushed
 	s.streams.eachKeyed(keyFragmented, (*state).isFragmented, func(st *state) bool { return visit(f.describe(st)) })
@@ -165,10 +167,10 @@ func (f *Flushed) describe(s *state) *Flushed {
 
 // Each group numbers its own cold objects, with the leader's term in the upper bits and a counter in the lower bits.
 //
-// After a split, the child's streams have bytes in objects that other groups created. To refer to such an object, the
-// child puts the creator's group number into the highest bits of the object's number. So the same object has different
-// numbers in different groups. An object number in a state, a read plan or a table is meaningful only together with the
-// group that wrote it.
+// After a split, the child's streams have bytes in objects that other groups created. The child refers to such an
+// object by a modified number, whose highest bits hold the number of the group that created the object. So the same
+// object has different numbers in different groups. An object number in a state, a read plan or a table is meaningful
+// only together with the group that wrote it.
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32

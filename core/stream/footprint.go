@@ -2,18 +2,19 @@ package stream
 
 import "unsafe"
 
-// Limiting the number of cached entries does not bound memory: attributes and producers can make one entry thousands of
-// times larger than usual. So the machine also tracks the excess: the sum of the bytes by which its entries exceed
-// ordinaryBytes.
+// Limiting the number of cached stream entries does not bound memory: attributes and producers can make one entry
+// thousands of times larger than usual. So the machine also tracks the excess: for each entry that is larger than
+// ordinaryBytes, it adds up the bytes above that size.
 
 const (
-	// ordinaryBytes is the memory that an entry may take without counting as large. It is enough for a stream with a producer.
+	// ordinaryBytes is the most memory that a stream entry may take without counting as large. The entry of a typical
+	// stream with one producer fits in it.
 	ordinaryBytes = 768
 	// excessPerEntry and minExcess define ExcessLimit.
 	excessPerEntry = 128
 	minExcess      = 1 << 20
-	// refBytes estimates the memory that a source stream uses for the reference of one fork. slotBytes estimates the
-	// memory of one item in a B-tree; it is unrelated to a group's slots.
+	// refBytes is the estimated memory that each fork adds to the entry of its source stream. slotBytes is the
+	// estimated memory of one item in a B-tree. (The name has nothing to do with a group's slots.)
 	refBytes  = 64
 	slotBytes = 32
 )
@@ -109,9 +110,9 @@ func (t *streamSet) set(s *state) *state {
 	return old
 }
 
-// beginChange must be called before a command changes a stream entry, whose size may then change. It subtracts the
-// entry's current size from t.excess, and endCommand later adds the new size. Outside of a command it does nothing; the
-// next spill then corrects t.excess.
+// beginChange must be called before a command changes a stream entry, whose size may then change. It takes the entry
+// out of the total in t.excess (see Excess). endCommand later adds the entry back, at its new size. Outside of a
+// command it does nothing; the next spill then corrects t.excess.
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)

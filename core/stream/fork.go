@@ -68,7 +68,8 @@ func (m *Machine) release(c *Command) Result {
 	return Result{}
 }
 
-// activate makes a pending fork visible.
+// activate applies OpActivate, the last step in creating a fork: it makes the pending fork visible to clients. It also
+// succeeds if the fork is already visible.
 func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	s, ok := m.forkWith(c.Name, c.Ref)
 	if !ok {
@@ -119,9 +120,10 @@ func (f *Fork) clone() *Fork {
 	return &c
 }
 
-// DetachForks rescues forks whose inherited bytes a restore has lost. Reconcile would drop such a fork. If the fork has
-// bytes of its own, DetachForks turns it into an ordinary stream that starts at its first own byte. The offsets of
-// those bytes stay valid. DetachForks returns the names of the rescued streams, except soft-deleted ones.
+// DetachForks runs during a restore. It rescues forks whose inherited bytes are missing from the restored state.
+// Without it, Reconcile would drop these forks. If such a fork has bytes of its own, DetachForks turns it into an
+// ordinary stream that starts at its first own byte. The offsets of those bytes stay valid. DetachForks returns the
+// names of the rescued streams, except soft-deleted ones.
 //
 // Call it before Reconcile, with the same groups.
 func DetachForks(groups []*Machine, place func(Name) int) []Name {
@@ -140,8 +142,9 @@ type detachment struct {
 	detached []Name
 }
 
-// keep reports whether the named stream will survive Reconcile, which drops the forks that have lost their inherited
-// bytes. If such a fork has bytes of its own, keep rescues it by turning it into an ordinary stream, and returns true.
+// keep rescues the named stream if that is needed and possible, and reports whether the stream will survive Reconcile.
+// A fork that has lost its inherited bytes needs rescuing, because Reconcile would drop it. If the fork has bytes of
+// its own, keep turns it into an ordinary stream. Otherwise keep returns false.
 //
 // keep recurses into a fork's source first, because the source may itself be a fork that needs rescuing. A rescued
 // source no longer has its inherited bytes, and this fork may have depended on those.

@@ -7,13 +7,13 @@ import (
 
 // A fork must not keep a stream of another bucket alive. So from feature version 2, a fork whose source is in another
 // bucket gets a private copy of its inherited bytes. The copy is an internal stream in the fork's bucket and group,
-// with the same positions as the source. Once the fork has switched to the copy, reads use the copy as they would use
-// a soft-deleted source. Two commands, OpCopy and OpDetach, do the work:
+// with the same positions as the source. Once the fork has switched to the copy, reads use the copy as they would use a
+// soft-deleted source. Two commands, OpCopy and OpDetach, do the work:
 //
-//	copy    appends a chunk of the source to the copy; repeated until the copy is complete
-//	detach  makes the copy the fork's source, releases the old one, and activates a pending fork
+//	OpCopy    appends the next bytes of the source to the copy; proposed until the copy is complete
+//	OpDetach  makes the copy the fork's source, releases the old source, and completes the fork if it is pending
 //
-// Both commands may be repeated. The copy is trimmed and removed with its fork.
+// Applying either command twice is harmless. Trimming or removing a fork also trims or removes its copy.
 
 // originSeparator is used in the Ref of a fork that has switched to its private copy of the inherited bytes (OpDetach).
 // Such a Ref has three parts: the original Ref, this separator, and the name of the fork's former source.
@@ -45,8 +45,9 @@ type Copying struct {
 	Pending  bool // clients cannot see the fork yet
 }
 
-// Copying returns how far the fork with the given name and Ref has copied its inherited bytes. It returns false if
-// there is no such fork, or if the fork needs no copy. It does not modify the machine.
+// Copying returns how far the named fork has copied its inherited bytes. ref must be the Fork.Ref with which the fork
+// was created. Copying returns false if there is no such fork, or if the fork needs no copy. It does not modify the
+// machine.
 func (m *Machine) Copying(name Name, ref string) (Copying, bool) {
 	s, ok := m.forkWith(name, ref)
 	if !ok || !s.fork.Foreign(name) {
@@ -65,9 +66,9 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	return s, ok && s.fork != nil && s.fork.token() == ref
 }
 
-// inheritedStart returns the start of the inherited bytes that the fork s still needs. Trimming the fork moves this
-// start forward. If the fork needs no inherited bytes any more, the result is the point at which it diverges from its
-// source.
+// inheritedStart returns the first inherited byte that the fork s still needs. The fork no longer needs bytes that were
+// trimmed from it and freed. If it needs no inherited bytes at all, the result is the point at which it diverges from
+// its source.
 func (s *state) inheritedStart() Mark {
 	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start
@@ -253,8 +254,8 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 // streams, and ForeignForks finds the forks that still read them. Neither modifies the machine.
 
 // Leftovers returns at most limit streams of a bucket that still exist, but that clients can no longer see. These are
-// expired streams and soft-deleted streams. The result has at most one soft-deleted stream, which is enough to show
-// that forks still read from the bucket.
+// expired streams and soft-deleted streams. Of the soft-deleted streams it returns only the first. One is enough to
+// tell the caller that forks still read from the bucket.
 func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) {
 	pinned := false
 	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {
@@ -270,8 +271,8 @@ func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) 
 	return found
 }
 
-// ForeignForks returns at most limit forks in other buckets whose source is in the given bucket, whether or not clients
-// can see them. It scans all forks.
+// ForeignForks returns at most limit forks that have their source in the given bucket, but are themselves in another
+// bucket. It includes forks that clients cannot see. It scans all forks of the group.
 func (m *Machine) ForeignForks(bucket string, limit int) (found []Info) {
 	m.streams.eachRetained(func(s *state) bool {
 		if s.fork != nil && s.fork.Source.Bucket() == bucket && s.fork.Foreign(s.name) {

@@ -10,14 +10,15 @@ import (
 )
 
 // A stream's identity distinguishes it from earlier and later streams of the same name. An incarnation does that too,
-// but a rebuilt cluster may reuse incarnations, and a restore may change them. Neither happens to an identity.
+// but less reliably. A cluster that is created anew may use the same incarnations again, and a restore may change a
+// stream's incarnation. An identity is not reused, and does not change.
 //
 // Most streams do not store their identity: it is a hash of the name and the creation time. The hash leaves out the
 // incarnation, because recovery from a damaged index (see Salvage) may have to guess the incarnation. A stream stores
 // an identity if its creator supplied one, or if an earlier stream of the same name may have had the same creation
 // time.
 
-// IdentityLevel is the feature version from which commands may have an identity.
+// IdentityLevel is the first feature version in which a command may name the identity of its stream.
 const IdentityLevel = 3
 
 // MaxIdentity bounds the length of an identity.
@@ -84,8 +85,9 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 // retireIdentity keeps the identity of the removed stream s from being reused. Most identities are derived from the
 // name and the creation time, so a later stream with the same name and creation time would get the same identity.
 //
-// To prevent that, retireIdentity records a time in m.removed: the latest creation time of any removed stream with a
-// derived identity. If a new stream is created at or before that time, assignIdentity gives it a different identity.
+// To prevent that, retireIdentity keeps in m.removed the latest creation time of all removed streams that had such an
+// identity. If the creation time of a new stream is not later than m.removed, assignIdentity also hashes the new
+// stream's incarnation. That makes its identity unique.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

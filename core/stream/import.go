@@ -1,6 +1,7 @@
 package stream
 
-// Only core/node/migrate writes OpImport and OpImportProducer, when it translates log entries of release 0.1.
+// The commands OpImport and OpImportProducer come only from core/node/migrate. That package puts them into the log when
+// it translates the log entries of release 0.1.
 
 // nextIncarnation returns the incarnation for the stream that c creates. Normally it allocates a new one. But a stream
 // that is imported from release 0.1 keeps its old id as its incarnation, because cold objects, forks and subscriptions
@@ -14,9 +15,11 @@ func (m *Machine) nextIncarnation(c *Command) uint64 {
 	return m.lastStream
 }
 
-// importProducer applies OpImportProducer, which carries over a producer's state from release 0.1. It records that
-// c.Producer made the stream's last append, without checking the epoch or the sequence number. In this command, c.Close
-// has a special meaning: the producer is removed from the stream instead.
+// importProducer applies OpImportProducer, which carries over a producer's state from release 0.1. It stores the epoch
+// and sequence number in c.Producer without checking them. It takes the stream's current tail as the end of that
+// producer's last append.
+//
+// If c.Close is set, the command does not close the stream. It removes the producer instead of storing it.
 func (m *Machine) importProducer(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok || c.Producer.ID == "" {

@@ -26,8 +26,9 @@ var ErrIndex = errors.New("the stream index cannot be read")
 // Index configures where machines store the entries of idle streams.
 type Index struct {
 	Tables Tables
-	// Batch is how many idle stream entries a machine may collect in memory before it spills them, while it is being
-	// loaded from a snapshot or rebuilt. If entries are unusually large, the machine spills sooner (see ExcessLimit).
+	// Batch limits memory use while a machine is being loaded from a snapshot or rebuilt. The machine spills whenever
+	// it has collected about this many entries of idle streams. It spills sooner if the entries are unusually large
+	// (see ExcessLimit).
 	Batch int
 	// Progress, if not nil, is called after each batch with the number of streams read so far.
 	Progress func(group uint32, streams int)
@@ -48,7 +49,7 @@ type Tables interface {
 type Table interface {
 	// Retain adds a reference. The caller must already hold one.
 	Retain()
-	// Release drops a reference. It does not wait for the disk.
+	// Release drops a reference. It does not wait for disk I/O, even if that was the last reference.
 	Release()
 	ID() uint64
 	Size() int64
@@ -72,8 +73,9 @@ type Cursor interface {
 
 // Kinds of index keys. The kind is a key's first byte.
 //   - A key of kind keyEntry continues with the stream's name. Its value is the stream entry.
-//   - All other keys are secondary keys. They continue with a time, and then the name. Their value is one byte, or
-//     empty for a tombstone.
+//   - All other keys are secondary keys. They list the streams that have a certain property. They continue with a time,
+//     which is 0 for keyFragmented and keyRetained, and then the stream's name. Their value is one byte, or empty for a
+//     tombstone.
 const (
 	keyDeadline   = 'd' // by the time at which the stream expires, or its uncapped grace period ends
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
@@ -82,8 +84,8 @@ const (
 	keyRetained   = 'r' // streams that are forks, have forks, or are hidden from clients
 )
 
-// secondaryPrefix is the number of bytes that precede the name in a secondary key: one for the kind, and eight for the
-// time.
+// secondaryPrefix is the number of bytes before the stream's name in a secondary key. One byte gives the key's kind,
+// and eight give the time by which keys of that kind are sorted.
 const secondaryPrefix = 9
 
 func entryKey(name Name) []byte {
@@ -160,7 +162,8 @@ func stampOf(value []byte) (stamp uint64, absent bool) {
 	return stamp, len(d.buf) == 0
 }
 
-// checksum returns a hash of the replicated state of a stream that has no unflushed bytes.
+// checksum returns a hash of the stream's entry, or 0 for a tombstone. The stream must have no unflushed bytes. The sum
+// of these hashes (streamSet.sum) shows whether a repaired index has the same entries as the original.
 func (s *state) checksum() uint64 {
 	if s.absent {
 		return 0
@@ -242,8 +245,8 @@ func (l *layers) get(name Name) (*state, error) {
 	return &state{name: nameOf(key), absent: true}, nil
 }
 
-// decode decodes a stream's state from the value of its index row. It leaves the state's copy-on-write generation at 0.
-// Generation 0 tells the machine that the state has not changed since it was read from the index.
+// decode decodes a stream's state from the value of its row in the layer "in". The result has 0 in its generation
+// field. That tells the machine that the state has not changed since it was read from the index.
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)

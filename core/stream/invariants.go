@@ -2,14 +2,15 @@ package stream
 
 import "ursula/core/base/invariants"
 
-// In builds with the tag "invariants", Apply compares the machine before and after each command. The checks do not
-// allocate and never read the index, so they do not change what a test observes.
+// In builds with the tag "invariants", Apply checks each command by comparing the machine's state before and after it.
+// The checks do not allocate and never read the index, so they do not change what a test observes.
 
 // maxRecounted limits the cost of the checks. They recompute a machine's counters after each command only if the
 // machine is small: it may have at most this many cached streams, this many cold objects and this many buckets.
 const maxRecounted = 256
 
-// observation holds the values that checkCommand compares.
+// observation holds some values of a machine at one moment. checkCommand compares the observations from before and
+// after a command.
 type observation struct {
 	rising [6]uint64 // counters that never decrease
 	stream progress  // of the command's stream
@@ -53,8 +54,8 @@ func (m *Machine) observe(c *Command) (o observation) {
 	return o
 }
 
-// add adds to r the totals of the streams of m that are not cached. It adds the totals of all streams, and then
-// subtracts each cached stream.
+// add increases r by the totals of the streams that m has only in its index. To avoid reading the index, it adds the
+// totals of all streams, and then subtracts each cached stream.
 func (r *remainder) add(m *Machine) {
 	r.streams, r.expired, r.internal = r.streams+m.streams.count, r.expired+m.local.expired, r.internal+m.local.internal
 	tree(&m.accounts).Scan(func(_ string, a *account) bool {

@@ -175,7 +175,8 @@ func (c *compactor) problem() error {
 	return fmt.Errorf("%w: unexpected %q %s", ErrJSON, string(c.src[c.at:c.at+size]), place)
 }
 
-// value reads a JSON value. depth is the number of arrays and objects that enclose it.
+// value reads a JSON value. depth is the number of arrays and objects that enclose the value. It is 1 for a whole
+// message, because a page of messages is sent as an array.
 func (c *compactor) value(depth int) bool {
 	switch c.next() {
 	case '{':
@@ -325,7 +326,7 @@ func (c *compactor) number() bool {
 	return c.digits()
 }
 
-// digits reads at least one digit.
+// digits reads a run of digits. It returns false if the next byte is not a digit.
 func (c *compactor) digits() bool {
 	start := c.at
 	for '0' <= c.next() && c.next() <= '9' {

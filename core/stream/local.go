@@ -2,9 +2,9 @@ package stream
 
 import "strings"
 
-// local is state that a replica derives from the replicated state: accounting, queues of
-// work and caches. It may differ between replicas, is not in snapshots, and is rebuilt on
-// restore.
+// local holds a replica's totals, work queues and caches. It is not replicated, and may differ between replicas. It is
+// recomputed from the replicated state when a machine is loaded. Raft snapshots do not contain it, except that a local
+// snapshot stores a few totals (see totals).
 type local struct {
 	memory      int64 // memory allocated for hot bytes
 	unflushed   int64 // bytes that are not yet in a cold object
@@ -111,7 +111,7 @@ func (l *local) forget(m *Machine, s *state) {
 	}
 }
 
-// countExpired accounts for a stream that expired.
+// countExpired adds one to the count of expired streams. at is the time at which the stream was found expired.
 func (l *local) countExpired(at int64) {
 	l.expired++
 	l.deadlines.newest = max(l.deadlines.newest, at)
@@ -138,8 +138,8 @@ func (m *Machine) isCached(c cachedRange) bool {
 	return s.cold[i].to == c.to // false if a compaction has replaced the range
 }
 
-// cachedRanges returns the number of flushed ranges of s that are still at least partly in memory. Each has an entry in
-// local.cached.
+// cachedRanges returns the number of flushed ranges of s that are still at least partly in memory. Each of these ranges
+// has an entry in the eviction queue (local.cached).
 func (s *state) cachedRanges() (n int) {
 	for i := len(s.cold) - 1; i >= 0 && s.cold[i].to > s.hot.Start(); i-- {
 		n++
@@ -154,7 +154,8 @@ func (l *local) rebuild(m *Machine) {
 	l.queue(m)
 }
 
-// queue computes the memory totals and the work queues from the cached streams.
+// queue goes through the cached streams. It adds them to the totals of memory and unflushed bytes, and puts them into
+// the flush queue and the deadline queue as needed.
 func (l *local) queue(m *Machine) {
 	m.streams.excess = m.streams.countExcess()
 	m.streams.eachCached(func(s *state) {

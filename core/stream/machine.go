@@ -84,7 +84,7 @@ func NewMachine(group uint32) *Machine {
 }
 
 // SkipIncarnations advances the incarnation counter past the values that an earlier process may have used. It is for a
-// group that stores nothing across restarts, and so has forgotten its counter.
+// group that is kept only in memory, and so loses its counter when the process restarts.
 //
 // The argument is the start time of this process, in Unix milliseconds. The counter is set as if the group had
 // allocated one incarnation every 100 ms since 1970. So no incarnation is reused, unless the earlier process allocated
@@ -120,7 +120,8 @@ func (m *Machine) applyUnchecked(c *Command, events []Event) (Result, []Event) {
 	return m.validateAndApply(c, events)
 }
 
-// applyIndexed is Apply for a machine that may have to read its index.
+// applyIndexed applies a command on a machine that has index tables. If a read of a table fails, the command is
+// aborted. applyIndexed then returns that error for this command and for all later ones.
 func (m *Machine) applyIndexed(c *Command, events []Event) (r Result, extended []Event) {
 	if err := m.streams.broken; err != nil {
 		return Result{Err: err}, events
@@ -159,12 +160,11 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired applies a refused command again if the command's stream turns out not to be expired after all. r is
-// the result of the refusal.
+// retryIfUnexpired is called after the command c was refused with the result r. It handles the case that c was refused
+// because of an expiry that is no longer valid.
 //
-// It first brings the stream's recorded expiry up to date. If the clock has been set back, that update can undo the
-// expiry, which may have been the reason for the refusal. In that case it applies c again, and returns the new result.
-// Otherwise it returns r.
+// It first records whether the command's stream is expired at the command's time. If the clock has been set back, this
+// can undo an earlier expiry. In that case it applies c again, and returns the new result. Otherwise it returns r.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {
@@ -344,7 +344,8 @@ func (m *Machine) keepObject(id uint64, o object) {
 //	3  all commands and rules of this build
 const Level = 3
 
-// OldestMachine returns the state at the start of a log: an empty machine at feature version 0.
+// OldestMachine returns the state of a group before the first entry of its Raft log is applied. That is an empty
+// machine at feature version 0.
 func OldestMachine(group uint32) *Machine {
 	m := NewMachine(group)
 	m.level = 0

@@ -2,16 +2,19 @@ package stream
 
 import "container/heap"
 
-// The methods in this file change only local state of a replica. Like Apply, they must not
-// run concurrently with any other method.
+// The methods in this file do not change the replicated state, but only this replica's queues and memory use. Like
+// Apply, they must not run concurrently with any other method.
 
 // dueAgain is the number of milliseconds after which Machine.Due reports a stream again, in case its OpExpire was not
 // applied.
 const dueAgain = 1000
 
-// Due returns up to limit streams that need an OpExpire at time now. A stream needs one when it expires, when its grace
-// period ends, and when a clock correction affects its expiry. The argument grace caps the grace period. The leader
-// proposes the commands. next is the earliest time at which to call Due again, or 0 if no stream has a deadline.
+// Due returns up to limit streams for which the leader should propose an OpExpire at time now. A stream needs one when
+// it expires, and when its grace period ends. It also needs one if the clock was set back after it expired, because
+// that may undo the expiry.
+//
+// grace is the longest allowed grace period, in milliseconds. next is the earliest time at which to call Due again, or
+// 0 if no stream has a deadline.
 //
 // Due sees only cached streams. If the machine has an index, first load the due streams with FetchDue and Admit.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
@@ -41,9 +44,10 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 // does not run during replay, and the log may be much larger than the memory.
 func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
-// Evict frees about target bytes of memory by dropping hot bytes that are already flushed, in the order of their
-// flushes. It returns the number of bytes freed. It first drops the trimmed bytes that are kept for responses in
-// progress, so that slow readers cannot hold memory that appends need.
+// Evict frees about target bytes of memory, and returns the number of bytes freed. It works in two steps:
+//   - It drops from memory all trimmed bytes that are kept for responses in progress. Slow readers must not hold memory
+//     that appends need.
+//   - It drops hot bytes that are already flushed, the earliest flush first, until it has reached the target.
 func (m *Machine) Evict(target int64) (freed int64) {
 	for _, h := range m.local.pins {
 		freed += h.evict()

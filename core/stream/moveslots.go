@@ -9,9 +9,9 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// slotMove moves slots, with their streams and metadata entries, from the parent of a split to the child. The group can
-// serve nothing meanwhile. To be quick, slotMove makes one pass over the stream names, and changes only the streams
-// that move.
+// slotMove moves slots, with their streams and metadata entries, from the parent of a split to the child. The parent's
+// requests have to wait until the move is done, so it must be quick. slotMove therefore makes only one pass over the
+// stream names, and changes only the streams that move.
 type slotMove struct {
 	from, to *Machine
 	ranges   map[uint64]object // for each cold object, the live data that moved
@@ -76,8 +76,10 @@ func (m *Machine) moveSlots(child *Machine) {
 	m.shareObjects(child, p.ranges)
 }
 
-// streams divides the cached streams between parent and child. The index is not rewritten: both groups keep all its
-// tables, and each ignores the other's streams. The index is read once, to update the totals of both groups.
+// streams moves to the child the streams that are in the child's slots.
+//
+// Only cached entries really move. The index is not rewritten: both groups keep all its tables, and each group ignores
+// the streams of the other. But the index is read once, to update the totals of both groups.
 func (p *slotMove) streams() {
 	from, to := &p.from.streams, &p.to.streams
 	from.Scan(func(name Name, s *state) bool {
@@ -137,12 +139,12 @@ func (p *slotMove) move(s *state) *state {
 	return p.moveCold(s)
 }
 
-// queued accounts for a cached stream that moves to the child group. It moves the stream's memory use and its count of
-// unflushed bytes from the parent's totals to the child's.
+// queued is called for each cached stream that moves to the child group. It transfers the stream's memory use and its
+// number of unflushed bytes from the parent's totals to the child's.
 //
 // It also counts the stream's valid entries in the flush, eviction and deadline queues. These queues hold obsolete
-// entries too, which move along with the valid ones. slotMove.sweep later subtracts the counts from the lengths of the
-// child's queues, to learn how many obsolete entries have moved.
+// entries too, which move along with the valid ones. slotMove.sweep needs to know how many of those the child got. It
+// computes that as the length of the child's queue minus the valid entries counted here.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -170,8 +172,9 @@ func (p *slotMove) usage(s *state) {
 	}
 }
 
-// moveCold returns the stream with its cold object numbers converted to those that the child group uses. It adds the
-// stream's flushed ranges to p.ranges.
+// moveCold returns the state of s for the child group. The child refers to the same cold objects by other numbers (see
+// translate), so moveCold converts the numbers in the stream's flushed ranges. It also adds each range to the totals of
+// its object in p.ranges.
 func (p *slotMove) moveCold(s *state) *state {
 	if len(s.cold) == 0 {
 		return s
@@ -243,8 +246,9 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 	q.entries, to.entries = kept, given
 }
 
-// sweep finishes dividing the flush, eviction and deadline queues between parent and child. It recomputes each queue's
-// count of obsolete entries. If most entries of a queue are obsolete, it removes those entries.
+// sweep tidies the flush, eviction and deadline queues of parent and child, after their entries have been divided
+// between the two. It recomputes how many entries of each queue are obsolete. If most entries of a queue are obsolete,
+// it removes the obsolete ones.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)

@@ -7,8 +7,10 @@ import (
 
 // Offset is a byte position in a stream, together with the incarnation in which the position is valid. Clients see it
 // as a token, for example "0000000000000042_0000000000040960": sixteen digits of position, an underscore, and sixteen
-// digits that are ten times the incarnation. The last digit is always zero in tokens from the server, and is ignored in
-// tokens from clients, because some clients increment a token to skip the data at that offset.
+// digits that are ten times the incarnation.
+//
+// The factor of ten leaves the last digit spare. The server writes it as zero, and ignores it in tokens from clients.
+// Some clients add one to a token in order to read on after it, and that must not change the incarnation.
 //
 // All tokens have the same length, so sorting them as text sorts them by position (PROTOCOL.md section 8). Streams that
 // were migrated from release 0.1 use another format: see LegacyIncarnation.
@@ -25,7 +27,8 @@ const (
 // MaxOffset is the largest position that an offset token can carry; a stream never grows beyond it.
 const MaxOffset = 9_999_999_999_999_999
 
-// MaxIncarnation bounds incarnations, so that a JavaScript number can hold the second half of an offset token exactly.
+// MaxIncarnation is the upper limit for incarnations. An offset token contains ten times the incarnation, and the limit
+// keeps that value small enough for a JavaScript number to hold exactly.
 const MaxIncarnation = 900_000_000_000_000
 
 // Errors for offset tokens.
@@ -91,9 +94,11 @@ func digits(text string) (value uint64, ok bool) {
 	return value, true
 }
 
-// Release 0.1 wrote offsets as "0000000000000000_<position>". Streams that were migrated from it, and their forks, keep
-// these legacy tokens. A legacy token looks like a current token for position 0, so its meaning depends on the stream
-// that it is used with: see Info.Resolve.
+// An offset token is the text form of an offset. Release 0.1 wrote tokens as "0000000000000000_<position>". Streams
+// that were migrated from that release, and their forks, keep this legacy format.
+//
+// The current format puts the position first, so a legacy token also reads as a current token for position 0. Which
+// reading is right depends on the stream: see Info.Resolve.
 
 // LegacyIncarnation, as the incarnation in an Offset or an OffsetHistory, selects the offset format of release 0.1. It
 // is never the ID of a stream.
@@ -102,18 +107,19 @@ const LegacyIncarnation = 1 << 62
 // MigratedFloor is the lowest incarnation that a new stream can get in a group that has streams migrated from release
 // 0.1.
 //
-// It lets the server tell the two offset formats apart by the number after a token's underscore. In a legacy token,
-// that number is a position. In a current token, it is ten times the incarnation, and so at least 10*MigratedFloor. No
-// real position is that large.
+// In such a group, it lets the server tell the two offset formats apart by the number after a token's underscore. In a
+// legacy token, that number is a position. In a current token, it is ten times the incarnation, and so at least
+// 10*MigratedFloor. In practice, no stream is long enough to have such a position.
 const MigratedFloor = 1 << 48
 
 // lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last digit of an offset
 // token.
 //
 // Normally that digit is ignored. But a token whose first half is zero may be a legacy offset. Its second half is then
-// a position, and every digit of it matters. So ParseOffset saves the digit for such tokens only. The extra bits do no
-// harm on nodes of earlier releases: those nodes forward the bits unchanged, and ignore the incarnation of an offset at
-// position 0.
+// a position, and every digit of it matters. So ParseOffset saves the digit for such tokens only.
+//
+// The saved digit does no harm on nodes of earlier releases. They forward Offset.Incarnation unchanged, and do not use
+// it if the position is 0.
 const lastDigitShift = 56
 
 // LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release 0.1.
@@ -124,8 +130,8 @@ func LegacyHistory() *OffsetHistory {
 // Legacy reports whether the offset is written in the format of release 0.1.
 func (o Offset) Legacy() bool { return o.Incarnation == LegacyIncarnation }
 
-// AsLegacy reinterprets the result of ParseOffset in the format of release 0.1. ok is false if the offset cannot have
-// that format.
+// AsLegacy takes an offset that ParseOffset has returned, and returns what the same token means in the format of
+// release 0.1. ok is false if the token cannot have that format, because the number before its underscore is not zero.
 func (o Offset) AsLegacy() (legacy Offset, ok bool) {
 	if o.Legacy() || o.Position != 0 {
 		return o, o.Legacy()
@@ -138,9 +144,11 @@ func (o Offset) secondHalf() uint64 {
 	return o.Incarnation&(1<<lastDigitShift-1)*10 + o.Incarnation>>lastDigitShift
 }
 
-// Migrated reports whether a result of ParseOffset looks like a legacy offset, judging by the token alone (see
-// MigratedFloor). The answer is reliable only in a cluster that was migrated from release 0.1. In other clusters, a
-// current token for position 0 can look the same.
+// Migrated reports whether o, a result of ParseOffset, looks like a legacy offset. It decides without knowing the
+// stream, by the size of the number after the token's underscore (see MigratedFloor).
+//
+// The answer is reliable only in a cluster that was migrated from release 0.1. In other clusters, a token for position
+// 0 in the current format can look like a legacy offset.
 func (o Offset) Migrated() bool {
 	legacy, ok := o.AsLegacy()
 	return ok && legacy.Position < 10*MigratedFloor
@@ -153,8 +161,8 @@ func (o Offset) Migrated() bool {
 // release 0.1, its second half is the position. Resolve chooses the legacy format in two cases:
 //   - This stream uses legacy offsets.
 //   - This stream uses the current format, but the token seems to come from an earlier, migrated stream of the same
-//     name. In the current format, the token would be accepted, and the client would silently read the wrong stream
-//     from position 0. In the legacy format, Check refuses it.
+//     name. Such a token must be refused, and Check does that if it is read in the legacy format. If it were read in
+//     the current format, the client would silently read the wrong stream from position 0.
 func (i *Info) Resolve(o Offset) Offset {
 	legacy, ok := o.AsLegacy()
 	if !ok {

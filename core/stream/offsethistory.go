@@ -60,8 +60,10 @@ func (i *Info) Resume(o Offset) Offset {
 // the fork's OffsetHistory grows with the chain.
 const MaxForkDepth = 256
 
-// Diverge fills in the fields of c that are needed to fork the source at the given position. It returns ErrForkDepth if
-// the fork would have more than MaxForkDepth sources in its chain. It returns ErrTrimmed in two cases:
+// Diverge prepares the command c to create a fork of source at the given position.
+//
+// It returns ErrForkDepth if the fork would have more than MaxForkDepth ancestors: its source, the source of that
+// stream, and so on. It returns ErrTrimmed in two cases:
 //   - The position is in the source's trimmed bytes.
 //   - The source is trimmed, and the position is before the position of its stream snapshot. A fork of a trimmed stream
 //     inherits that snapshot, so it must not diverge earlier.
@@ -94,16 +96,17 @@ func (i *Info) historyAt(position uint64) *OffsetHistory {
 	return &OffsetHistory{To: position, Incarnation: i.At(position).Incarnation, Before: before}
 }
 
-// at returns the offset of a position, like Info.At.
+// at returns the offset that clients see for the given position in the stream. It is the equivalent of Info.At.
 func (s *state) at(position uint64) Offset {
 	return Offset{Position: position, Incarnation: s.history.incarnation(s.id, position)}
 }
 
 func (s *state) present() uint64 { return s.history.present(s.id) }
 
-// renew gives the stream new offsets after the given position: they carry the given incarnation, and so do the offsets
-// of all future bytes. A restore uses this so that new bytes never get the offsets of lost bytes. The position must not
-// be lower than in any earlier call for this stream.
+// renew changes the incarnation in the stream's offsets. All positions after the given one get the given incarnation,
+// including those of future bytes. A restore uses this so that new bytes never get the offsets that lost bytes had.
+//
+// The position must not be lower than in any earlier call for this stream.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
 	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes

@@ -100,8 +100,8 @@ const (
 )
 
 const (
-	// reservesDisk operations are refused while the disk is full, because clients can cause any number of them. OpTouch
-	// is one of these: clients cause it by reading.
+	// Operations of the class reservesDisk are refused while the disk is full. Clients can cause any number of them, so
+	// they could use up the remaining space. That includes OpTouch, which clients cause by reading.
 	reservesDisk diskRule = iota + 1
 	// skipsDiskCheck operations are accepted while the disk is full, and may use the journal's emergency reserve. Each
 	// of them does one of the following:
@@ -134,8 +134,8 @@ const (
 )
 
 // properties returns the operation's row of the operations table. Another node may send an operation that this build
-// does not know. The result is then the zero value, and the methods below answer cautiously: for example, FromClient is
-// false and HasQuota is true.
+// does not know. The result is then the zero value, for which the methods below give the restrictive answer. For
+// example, FromClient is false, so edges may not propose the operation, and HasQuota is true.
 func (op Op) properties() properties {
 	if int(op) >= len(operations) {
 		return properties{}

@@ -8,9 +8,9 @@ import (
 // pin keeps one incarnation of a stream readable for responses in progress. They can finish reading the stream's hot
 // bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
 //
-// If a split moves a pinned stream, the stream gets one pin in the child group's machine too, so that the responses can
-// finish there. But they took their pins in the parent, and will not release this one. The code that runs the child's
-// machine must therefore find such pins with Machine.Pinned, and unpin them later.
+// If a split moves a pinned stream, the split also pins the stream once in the child group's machine, so that the
+// responses can finish there. The responses call Unpin only on the parent's machine, so they never release this extra
+// pin. The code that runs the child's machine must find such pins with Machine.Pinned, and release them later.
 type pin struct {
 	readers int
 	removed *state      // the stream's last state; nil until it is removed
@@ -30,7 +30,8 @@ type untrimmed struct {
 const maxUntrimmed = 16
 
 // Pin keeps the stream with the incarnation id readable for a response in progress, even if the stream is deleted or
-// trimmed meanwhile. The response reads the stream with InheritedPlan, and must call Unpin when it is done.
+// trimmed meanwhile. The response must plan its reads with InheritedPlan, which despite its name is not only for forks.
+// It must call Unpin when it is done.
 func (m *Machine) Pin(id uint64) {
 	if m.local.pins == nil {
 		m.local.pins = make(map[uint64]*pin)
@@ -85,8 +86,8 @@ func (l *local) keep(s *state) {
 // keepUntrimmed saves the state that a pinned stream (see Pin) had before a trim, so that responses in progress can
 // still read the trimmed bytes.
 //
-// memory is the number of bytes that the trim has already subtracted from l.memory. The saved state keeps those bytes
-// allocated, so keepUntrimmed adds the number back.
+// The memory argument is the number of bytes that the trim has counted as freed. These bytes stay allocated for the
+// saved state, so keepUntrimmed adds them to l.memory again.
 func (l *local) keepUntrimmed(before *state, memory int64) {
 	h := l.pins[before.id]
 	h.trimmed = append(h.trimmed, untrimmed{before, memory})
@@ -97,9 +98,11 @@ func (l *local) keepUntrimmed(before *state, memory int64) {
 	}
 }
 
-// evict frees the memory that the pin holds for trimmed bytes, and returns the number of bytes freed. At each trim, the
-// pin saved the stream's earlier state, so that responses in progress could finish. evict drops the hot bytes of these
-// saved states. Afterwards, the responses can read trimmed bytes only from cold objects.
+// evict frees the memory that the pin holds for trimmed bytes, and returns the number of bytes freed.
+//
+// That memory belongs to the states in h.trimmed, which were saved before each trim so that responses in progress could
+// finish. evict drops their hot bytes. Afterwards, the responses can read only those trimmed bytes that are in cold
+// objects.
 func (h *pin) evict() (freed int64) {
 	for i := range h.trimmed {
 		u := &h.trimmed[i]
@@ -125,11 +128,11 @@ func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 	return s, err
 }
 
-// findForRead returns the stream with the given name and incarnation, for a read that ends at position "to". It returns
-// the same errors as Machine.find.
+// findForRead returns the stream with the given name and incarnation, for a read that ends at position "to". Its errors
+// are those of Machine.find.
 //
-// A stream that is removed while a response has pinned it (see Pin) is kept in memory for that response. findForRead
-// also returns such a stream, unless the read goes beyond the stream's tail.
+// It also finds a removed stream that is still in memory because a response in progress has pinned it (see Pin). For
+// such a stream, "to" must not be beyond the tail.
 func (m *Machine) findForRead(name Name, id, to uint64) (*state, error) {
 	if h := m.local.pins[id]; h != nil && h.removed != nil && to <= h.removed.tail {
 		return h.removed, nil

@@ -62,7 +62,8 @@ func (p *producer) rangesOrNil() *recordRanges {
 	return p.ranges
 }
 
-// with returns a copy of the list with the given range added at the front, or nil if the stream does not count records.
+// with returns a new list that has the range newest in front of the ranges of a. If a is full, its oldest range is left
+// out. The result is nil if the stream does not count records.
 func (a *recordRanges) with(newest Records) *recordRanges {
 	if !newest.Counted {
 		return nil
@@ -86,8 +87,8 @@ func (a *recordRanges) at(distance uint64) Records {
 	return a[distance]
 }
 
-// tuple returns the producer's id, and its last accepted epoch and sequence number. The id is the producer's own copy
-// of the string, so keeping the result does not keep a log entry in memory.
+// tuple returns the producer's id, and its last accepted epoch and sequence number. The result is safe to keep. Unlike
+// the id in a decoded command, its id does not point into a Raft log entry, which it would keep in memory.
 func (p *producer) tuple() Producer { return Producer{ID: p.id, Epoch: p.epoch, Seq: p.seq} }
 
 // idleLonger orders producers by the time of their last append, then by id, so that every replica evicts the same one.

@@ -20,15 +20,15 @@ const (
 	// appends.
 	temporaryRetention = 2 * 60 * 1000
 
-	// maxTemporary caps the temporary producers of a stream, so that its entry always fits into one block of the index,
-	// which holds at most 64 MiB.
+	// maxTemporary is the upper limit on the number of temporary producers of a stream. The stream's entry contains all
+	// its producers, and must fit into one block of an index table. A block holds at most 64 MiB.
 	maxTemporary = 60_000
 	// maxExpired bounds the cleanup work of an append: it removes at most this many expired temporary producers. The
 	// limit does not apply if all have expired, because their table is then dropped in one step.
 	maxExpired = 64
 )
 
-// TemporaryProducers returns how many temporary producers one stream remembers.
+// TemporaryProducers returns the maximum number of temporary producers that one stream may have.
 func (l Limits) TemporaryProducers() int { return min(6*l.producers(), maxTemporary) }
 
 func (l Limits) producers() int {
@@ -41,8 +41,10 @@ func (l Limits) producers() int {
 func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix) }
 
 // producers holds the producers of a stream in two tables. A producer whose id starts with TemporaryPrefix is in the
-// temporary table, and any other is in the ordinary table. The tables are separate at every feature version, although
-// temporary producers get their own rules only from version 3 (temporaryLevel).
+// temporary table, and any other is in the ordinary table.
+//
+// Both tables are used at every feature version. But below version 3 (temporaryLevel), the producers in both follow the
+// same rules, and share one limit.
 type producers struct {
 	ordinary  producerTable
 	temporary *producerTable // nil if there are none
@@ -106,8 +108,11 @@ func (t *producers) setRanges(p *producer, a *recordRanges) {
 	}
 }
 
-// makeRoom returns nil if a new producer may be added. At the limit it evicts the producer that has been idle longest,
-// or returns an error if that producer wrote within the retention time.
+// makeRoom returns nil if the stream may add a new producer with the given id.
+//
+// If the stream has reached its limit of producers, makeRoom evicts the one that has been idle longest. It returns an
+// error if that producer has not been idle long enough (see producerRetention and temporaryRetention). From feature
+// version temporaryLevel, this applies separately to ordinary and to temporary producers.
 func (t *producers) makeRoom(id string, limits Limits, now int64, level uint64) error {
 	switch {
 	case level < temporaryLevel:
@@ -139,8 +144,9 @@ func (t *producers) oldest() *producer {
 
 // evict removes the producer p if p has been idle for at least retention milliseconds, and reports whether it did.
 //
-// It also removes p if p's last append is dated far in the future: at least ten minutes (producerRetention) after now.
-// The clock must then have been set back, and p would otherwise stay until the clock has caught up.
+// It also removes p if the time of p's last append is ten minutes or more in the future. That limit is the constant
+// producerRetention, whatever the retention argument is. Such a time means that the clock was set back. Without this
+// rule, p could not be evicted until the clock had caught up.
 func (t *producers) evict(p *producer, retention, now int64) bool {
 	if idle := now - p.used; -producerRetention < idle && idle < retention {
 		return false
@@ -171,8 +177,8 @@ func (t *producers) expire(now int64) {
 	}
 }
 
-// order builds the trees that sort producers by last use, which are otherwise built on demand. Call it before making
-// short-lived clones, so that they share the trees instead of each building its own.
+// order builds the trees that sort the producers by last use. Normally such a tree is built when it is first needed.
+// Call order before making short-lived clones of t, so that the clones share the trees and do not each build their own.
 func (t *producers) order() {
 	for _, table := range [...]*producerTable{&t.ordinary, t.temporary} {
 		if table != nil && table.many != nil {

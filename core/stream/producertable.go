@@ -49,8 +49,11 @@ func (t *producerTable) each(fn func(*producer)) {
 	}
 }
 
-// accept records the last append of a producer, and returns the recorded id, epoch and sequence number. The first
-// argument is the producer's current state as find returns it, or nil for a new producer.
+// accept records an append as the latest one of its producer. It returns the recorded id, epoch and sequence number.
+//   - known is the producer's current state as find returns it, or nil for a new producer.
+//   - last holds the id, epoch and sequence number of the append.
+//   - next is the stream's tail after the append.
+//   - a holds the record ranges of the producer's latest appends.
 func (t *producerTable) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if known != nil && t.many == nil {
 		known.accept(last, next, now, a)
@@ -128,10 +131,10 @@ func (t *producerTable) clone() producerTable {
 	return c
 }
 
-// producerTree holds the producers of a table that has many. The cost of a lookup, an
-// update, removing the oldest producer, and cloning hardly depends on their number.
+// producerTree holds the producers of a producerTable that has many of them. Its operations stay fast however many
+// there are: finding or updating a producer, removing the oldest one, and cloning the tree.
 //
-// Entries are immutable, so clones can share them. An update replaces the entry.
+// An update replaces a producer's entry and never modifies it, so clones can share the entries.
 type producerTree struct {
 	byID  sortedMap[string, *producer]
 	byUse *producersByUse // the same entries, the longest idle first; nil until it is needed
@@ -171,8 +174,9 @@ func (c *producerTree) put(p *producer) {
 	byUse(c).Set(p)
 }
 
-// ordered returns the tree of the producers sorted by last use. The first call builds the tree, and so modifies c.
-// Read-only methods run concurrently with each other, so only Apply may call ordered.
+// ordered returns the tree of the producers sorted by last use. The first call builds that tree, and so modifies c.
+// Call ordered only while a command is being applied. The machine's read-only methods must not call it, because they
+// run concurrently with each other.
 func ordered(c *producerTree) *btree.BTreeG[*producer] {
 	if c.byUse == nil {
 		c.byUse = (*producersByUse)(btree.NewBTreeGOptions((*producer).idleLonger, btree.Options{NoLocks: true}))

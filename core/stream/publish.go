@@ -20,7 +20,7 @@ type Published struct {
 	ID          uint64 // incarnation of the internal stream
 }
 
-// same reports whether two snapshots have the same content at the same offset.
+// same reports whether two stream snapshots have the same content, and are at the same position.
 func (p *Published) same(other *Published) bool {
 	return p != nil && p.At == other.At && p.Digest == other.Digest
 }
@@ -85,7 +85,8 @@ func (m *Machine) publish(c *Command) Result {
 	return Result{Err: err, Next: s.at(next), Closed: s.closed}
 }
 
-// keepSnapshot stores the command's snapshot as the current snapshot of s.
+// keepSnapshot makes the stream snapshot in c the current snapshot of s. It stores the content in a new internal
+// stream, and removes the content of the previous snapshot.
 func (m *Machine) keepSnapshot(s *state, c *Command) {
 	m.dropSnapshot(s)
 	m.lastStream += MaxGroups

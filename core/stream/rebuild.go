@@ -6,8 +6,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Rebuild reconstructs a group's state from a checkpoint: the outputs of Cut.State and Cut.Metadata, and the entry of
-// each stream.
+// Rebuild reconstructs a group's state from a checkpoint. Create it with NewRebuild, call Add with the entry of each
+// stream, and then call Machine to get the result.
 type Rebuild struct{ in restorer }
 
 // NewRebuild starts to rebuild a group's state from a checkpoint. state and metadata are the outputs of Cut.State and
@@ -64,8 +64,8 @@ func (m *Machine) countObjects(size func(object uint64) int64) {
 	m.local.rebuild(m)
 }
 
-// EmptyGroup returns an empty state, which a restore uses for a group that has no checkpoint. If the group is the child
-// of a split, parent is the number of its parent. Otherwise parent must equal group.
+// EmptyGroup returns an empty state, which a restore uses for a group that has no checkpoint. parent is the number of
+// the group from which this group was split. For an initial group, which has no parent, pass the group's own number.
 func EmptyGroup(group, parent uint32) *Machine {
 	m := NewMachine(group)
 	m.parent = parent
@@ -97,8 +97,8 @@ func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	})
 }
 
-// Salvage rescues flushed bytes whose cold object is lost, but which are still in memory. It marks them, and all later
-// bytes of the stream, as unflushed, so that they will be flushed again. The lost function must report whether an
+// Salvage rescues flushed bytes that are still in memory, but whose cold object is lost. It marks these bytes, and all
+// later bytes of their stream, as unflushed, so that they will be flushed again. It calls lost to find out whether an
 // object is lost. Call Settle afterwards.
 func (m *Machine) Salvage(lost func(object uint64) bool) {
 	m.streams.eachCached(func(s *state) {

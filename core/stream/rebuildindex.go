@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// ErrOtherEntries means that a checkpoint cannot repair a damaged index, because the checkpoint's stream entries differ
-// from those that the index has lost.
+// ErrOtherEntries means that a checkpoint cannot repair a damaged index. The checkpoint shows the streams at another
+// point in the log than the damaged tables did, so its entries cannot replace the lost ones.
 var ErrOtherEntries = errors.New("the checkpoint is not of the same moment as the damaged tables")
 
 // RebuiltIndex is an index that was rebuilt from a checkpoint.
@@ -16,10 +16,12 @@ type RebuiltIndex struct {
 	refs       tableRefs // references to the tables of the new index
 }
 
-// RebuildIndex rebuilds a damaged index. It starts with the stream entries of a checkpoint, and overlays them with the
-// index tables that are newer than the damaged ones. eachEntry must call add for every stream entry of the checkpoint.
-// RebuildIndex fails unless the result matches the checksum of the original index, so it never returns outdated
-// entries.
+// RebuildIndex rebuilds a damaged index with the help of a checkpoint. eachEntry must call add for every stream entry
+// of the checkpoint.
+//
+// The new index starts with the checkpoint's entries. The entries of the index tables that are newer than the damaged
+// ones are then added, and take precedence. RebuildIndex fails unless the result has the checksum of the original
+// index, so the result never contains outdated entries.
 func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
@@ -63,9 +65,10 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns the undamaged top of the index: the layers that are newer than the newest damaged table. Damage is
-// detected only when a table is read, so intact reads the stream entries of these layers as a test. If the test finds
-// more damage, intact tries again with fewer layers.
+// intact returns an index with only those layers of l that are newer than every damaged table.
+//
+// Damage is detected only when a table is read. So intact tests these layers by reading their stream entries. If it
+// finds more damage, it tries again with fewer layers.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })
@@ -77,8 +80,11 @@ func (l *layers) intact() *layers {
 	}
 }
 
-// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. r must have been rebuilt from
-// a Snapshot of this machine. The machine must not have applied a command or spilled since that Snapshot was taken.
+// UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. It refuses if the machine no
+// longer has the tables from which r was rebuilt, or if the damage has already aborted a command.
+//
+// r must have been rebuilt from a Snapshot of this machine. The machine must not have applied a command or spilled
+// since that Snapshot was taken.
 func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {

@@ -119,8 +119,8 @@ func (r *reconciliation) dropHidden() {
 	}
 }
 
-// release deletes the reference that a removed fork held to its source. f is the Fork field of the removed stream.
-// release returns the source's machine and the source.
+// release is called after a stream was removed. If that stream was a fork, f describes its source, and release deletes
+// the fork's reference from the source. It returns the machine of the source's group, and the source.
 //
 // Both results are nil if f is nil, or if the source no longer exists. The latter is normal if the source was the
 // fork's private copy of its inherited bytes, because that copy is removed together with the fork.
@@ -142,8 +142,9 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 
 func (s *state) isFork() bool { return s.fork != nil }
 
-// drop removes a stream while Reconcile runs. Removing a fork normally puts its reference into the outbox, to be
-// released. drop empties the outbox instead, because Reconcile rebuilds all references from the remaining forks.
+// drop removes a stream while Reconcile runs, and then empties the outbox. Removing a fork puts the fork's reference to
+// its source into the outbox. That reference need not be released here, because Reconcile rebuilds all references from
+// the remaining forks.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
 	tree(&m.outbox).Clear()
@@ -171,12 +172,12 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone repeats, during a restore, a deletion that happened after the checkpoint was written. It reports whether it
-// deleted the stream. Despite the name, it only soft-deletes the stream, because forks may still read it. Reconcile
-// later removes the stream if none does.
+// Tombstone is used during a restore, to delete a stream that was deleted after its checkpoint was written. It reports
+// whether it deleted the stream. Despite the name, it only soft-deletes the stream, because forks may still read it.
+// Reconcile later removes the stream if no fork reads it.
 //
-// incarnation is that of the deleted stream. If the existing stream has a higher incarnation, it was created after the
-// deletion, and Tombstone leaves it alone.
+// The incarnation argument says which stream of this name was deleted. If the machine's stream has a higher
+// incarnation, it was created after the deletion, and Tombstone leaves it alone.
 func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 	s, ok := m.streams.Get(name)
 	if !ok || s.deleted || s.present() > incarnation {

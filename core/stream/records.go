@@ -10,7 +10,8 @@ import (
 // count records if it was created at feature version 0, or is a fork of such a stream.
 //
 // Records are numbered from 0 in stream order. The state stores the record count only at a few positions (see Mark). To
-// find a record between two such positions, a reader scans the bytes or uses the cold object's index.
+// find a record between two such positions, a reader scans the bytes or looks it up in the index of records that is
+// stored in the cold object.
 
 // Records is the range [From, To) of record numbers.
 type Records struct {
@@ -37,7 +38,8 @@ func (s *state) recordsSince(first uint64) Records {
 // CountRecords returns the number of records in the given bytes of a JSON stream.
 func CountRecords(stored []byte) uint64 { return uint64(bytes.Count(stored, []byte{'\n'})) }
 
-// startCountAndDigest begins to count the records and to hash the bytes of a new stream.
+// startCountAndDigest sets up the digest of the new stream s, which c creates. For a JSON stream it also sets up the
+// record count. A fork counts records only if c says how many it inherits.
 func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	if m.level == 0 {
 		return
@@ -50,7 +52,7 @@ func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	}
 }
 
-// extendCountAndDigest counts and hashes data that is about to be stored.
+// extendCountAndDigest updates the record count and the digest of s for c.Data, which is about to be appended to s.
 func (m *Machine) extendCountAndDigest(s *state, c *Command) {
 	if m.level == 0 {
 		return
@@ -83,9 +85,9 @@ func (s *state) inheritedRecords() uint64 {
 	return s.extra.before
 }
 
-// recordsTo returns the number of the stream's records that end at or before the given position. The position must be
-// in the unflushed bytes. The count is known at the end of the flushed bytes and at the tail, so recordsTo scans the
-// hot bytes from the nearer of these two points.
+// recordsTo returns the number of the stream's records that end at or before the given position. The position must not
+// be before the end of the flushed bytes. The stream stores its record count at that end, and at its tail. recordsTo
+// starts at the nearer of these two points, and counts the records between it and the position.
 func (s *state) recordsTo(to uint64) uint64 {
 	if !s.counted {
 		return 0
@@ -104,7 +106,8 @@ func (s *state) countHot(from, to uint64) (n uint64) {
 	return n
 }
 
-// Mark is a position in a stream, with the number of records that end at or before it.
+// Mark is a position in a stream, together with the number of records that end at or before that position. It is
+// unrelated to the marks of subscriptions.
 type Mark struct{ Position, Records uint64 }
 
 // flushedMark returns the position and the record count at the end of the flushed bytes.
@@ -115,8 +118,8 @@ func (s *state) flushedMark() Mark {
 	return s.begin()
 }
 
-// begin returns the position and the record count of the first byte that the stream itself still stores. Inherited
-// bytes, and trimmed bytes that were freed, come before it.
+// begin returns the position of the first byte that the stream itself still stores, and the number of records before
+// that position. The bytes before it are inherited, or were trimmed and freed.
 func (s *state) begin() Mark {
 	if extra := s.readExtra(); extra.start.Position > s.base() {
 		return extra.start
@@ -200,7 +203,7 @@ func (s *state) seek(at Seek) (Found, error) {
 	return f, nil
 }
 
-// mark returns the position and the record count at the end of the flushed range with index i.
+// mark returns the position at which the flushed range s.cold[i] ends, and the number of records up to that position.
 func (s *state) mark(i int) Mark { return Mark{s.cold[i].to, s.cold[i].records} }
 
 // ascends reports whether the stream's record counts never decrease from one flushed range to the next, and on to the

@@ -26,8 +26,9 @@ type Remains struct {
 	MayHave func(key []byte) bool
 }
 
-// Gap is a range of index keys whose rows may be lost: those strictly between After and Before. A nil key means no
-// bound.
+// Gap is a range of keys in which a damaged index table may have lost rows. It covers the keys strictly between After
+// and Before. If After or Before is nil, the range is open at that end. (It is unrelated to the gaps of the change
+// feed.)
 type Gap struct{ After, Before []byte }
 
 // mayLack reports whether the damaged table may have lost a row with the given key. r may be nil.
@@ -37,8 +38,8 @@ func (r *Remains) mayLack(key []byte) bool {
 	}) && (r.MayHave == nil || r.MayHave(key))
 }
 
-// names converts the gap's bounds from index keys to stream names. An empty name means no bound. ok is false if the gap
-// cannot contain stream entries, because it covers only keys of other kinds (see keyEntry).
+// names returns the stream names in the keys g.After and g.Before. An empty name means that the range of names is open
+// at that end. ok is false if no stream entry can be lost in g, because g covers only secondary keys (see keyEntry).
 func (g Gap) names() (after, before Name, ok bool) {
 	if len(g.After) > 0 && g.After[0] > keyEntry || len(g.Before) > 0 && g.Before[0] < keyEntry {
 		return "", "", false
@@ -55,9 +56,11 @@ func (g Gap) names() (after, before Name, ok bool) {
 // Fallback supplies the stream entries that a damaged index has lost. It takes them from another copy of the group's
 // state, such as a checkpoint or another replica. That copy must have been built from the same Raft log.
 type Fallback struct {
-	// From and To say how recent the Fallback is. Its entries show the group's state at a single log index, which is
-	// only known to be between From and To, inclusive. Both fields are 0 if nothing is known about that log index, or
-	// if the Fallback may lack streams.
+	// From and To are log indexes that say how recent the Fallback is. Its entries all show the group's state at the
+	// same log index. That index is not known exactly, but is between From and To, inclusive.
+	//
+	// Both fields are 0 if no such bounds are known. They are also 0 if the Fallback may lack some of the group's
+	// streams.
 	From, To uint64
 	Share    slot.Share
 
@@ -92,7 +95,8 @@ func (m *Machine) AsFallback(applied uint64) *Fallback {
 	}}
 }
 
-// damagedIndex gives access to the streams that are still readable in a Raft snapshot whose index has damaged tables.
+// damagedIndex is a view of a group's streams after damage to some of its index tables. It shows the stream entries
+// that can still be read.
 type damagedIndex struct {
 	streams *streamSet // each damaged table is replaced by its readable rows
 	remains []*Remains // for each table of the index, its readable part; nil if the table is intact
@@ -101,7 +105,8 @@ type damagedIndex struct {
 }
 
 // readDamaged reads all index tables of t, and returns a view of the rows that are still readable. It returns nil if
-// all tables are intact.
+// all tables are intact. If correct is true, it also tries to repair each damaged block by flipping one bit (see
+// Salvager).
 func readDamaged(t *streamSet, correct bool) (*damagedIndex, error) {
 	stack := slices.Clone(t.disk.all())
 	d := &damagedIndex{remains: make([]*Remains, len(stack)), newest: t.stampFloor}
@@ -142,7 +147,8 @@ func verify(t Table) error {
 	return rows.Close()
 }
 
-// corrected reports whether some rows rely on the correction of a flipped bit.
+// corrected reports whether any readable row comes from a block that was repaired by flipping a bit. Such a row may be
+// wrong.
 func (d *damagedIndex) corrected() bool {
 	return slices.ContainsFunc(d.remains, func(r *Remains) bool { return r != nil && r.Corrected })
 }

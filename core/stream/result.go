@@ -20,7 +20,8 @@ type Result struct {
 	Pending   *Fork    // OpCreate: the fork is pending, and the caller must complete it (see fork.go)
 }
 
-// Event is a change of a stream that live readers must see. Its Data aliases the stream's memory and is immutable.
+// Event is a change of a stream that live readers must see. Data points into the stream's hot bytes, and must not be
+// modified. These bytes never change.
 type Event struct {
 	Name   Name
 	ID     uint64 // the incarnation in the offsets of these bytes; see Info.Present
@@ -60,8 +61,9 @@ type Info struct {
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }
 
-// ErrTooManyTemporaryProducers wraps ErrTooManyProducers, so edges of release 0.3 decode it as that error. Later edges
-// recognise it by its text, which therefore must not change.
+// ErrTooManyTemporaryProducers means that a stream has reached its limit of temporary producers. It wraps
+// ErrTooManyProducers, and is sent to other nodes with the code of that error. Edges of release 0.3 see only
+// ErrTooManyProducers. Later edges tell the two apart by the text, which therefore must not change.
 var ErrTooManyTemporaryProducers = fmt.Errorf("too many temporary producers: %w", ErrTooManyProducers)
 
 // Errors of commands and lookups. A refused command changes nothing, with two exceptions: it may update the recorded
@@ -95,9 +97,10 @@ var (
 	ErrMetadataConflict = errors.New("metadata entry is at another version")
 )
 
-// ErrIncompleteFork means that the stream is a fork that is still being created. It wraps ErrNotFound, and is sent to
-// other nodes with that error's code, because earlier releases refuse unknown codes. Other nodes recognise it by its
-// text.
+// ErrIncompleteFork means that the stream is a fork that is still being created. It wraps ErrNotFound.
+//
+// It has no error code of its own, because earlier releases refuse unknown codes. A node sends it with the code of
+// ErrNotFound, and the receiver recognises it by its text.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
 // errIncomplete is the error for a malformed command. This build never proposes such a command.

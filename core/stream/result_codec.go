@@ -27,7 +27,8 @@ const (
 	hasRecords = 2
 )
 
-// refusals returns the errors that have a wire code. The code is the index in the list, so add new errors at the end.
+// refusals returns the errors that are sent to other nodes as a numeric code. An error's code is its index in this
+// list, so add new errors only at the end.
 func refusals() []error {
 	return []error{
 		nil, ErrNotFound, ErrGone, ErrClosed, ErrExists, ErrContentType, ErrSequence, ErrTooManyProducers,
@@ -44,7 +45,7 @@ func refusals() []error {
 	}
 }
 
-// codeOther is the code of all other errors. Only their text is sent.
+// codeOther is the code of any error that is not listed in refusals. The receiver gets only the text of such an error.
 const codeOther = 255
 
 // AppendResult appends the encoding of r to dst.

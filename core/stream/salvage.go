@@ -10,10 +10,10 @@ import (
 // Salvage replays a log on top of a Raft snapshot whose stream index may be damaged. It is used during a recovery, and
 // has two problems to solve.
 //
-// The first problem is lost stream entries. A stream whose newest index entry may be lost is "in doubt". If the index
-// has an older entry for the stream, the stream keeps that entry, which is a state that it really had. Salvage skips
-// the stream's later commands and reports them as lost, because it is unknown whether they were accepted, and at which
-// offsets. There are two exceptions (see mayTry):
+// The first problem is lost stream entries. A stream is "in doubt" if its newest entry may have been in a damaged part
+// of the index. If an older table still has an entry for the stream, Salvage uses that entry. It is outdated, but shows
+// a state that the stream really had. Salvage skips the stream's later commands and reports them as lost, because it is
+// unknown whether they were accepted, and at which offsets. There are two exceptions (see mayTry):
 //   - An OpCreate for a name without any entry is assumed to have created a new stream.
 //   - An OpDelete without a condition or an identity is applied.
 //
@@ -23,16 +23,16 @@ import (
 // never gets a lower incarnation than it had, nor the incarnation of an earlier stream of the same name.
 //
 // Later commands can confirm the guesses, because some commands contain the original incarnation of their stream. If
-// the replay gave the stream that same incarnation, all guesses up to the stream's creation were right. A stream that
-// was created after a guess gets new offsets if its incarnation is never confirmed.
+// the replay gave the stream that same incarnation, all guesses up to the stream's creation were right. If a stream was
+// created after a guess, and its incarnation is never confirmed, the recovery gives it new offsets.
 type Salvage struct {
 	m        *Machine
 	repaired []string      // files that were damaged without any loss
 	index    *damagedIndex // nil if no row is lost
 
-	// from and to are log indexes. The stream entries that came from the Fallback show the state at one log index
-	// between the two. So they include the effect of all commands up to "from", and of none after "to". Both fields are
-	// 0 if there is no Fallback, or if its entries may be older than the lost ones.
+	// from and to are log indexes that say how recent the stream entries from the Fallback are. Those entries include
+	// the effect of all commands up to "from", and of no command after "to". For the commands in between, it is
+	// unknown. Both fields are 0 if there is no Fallback, or if its entries may be older than the lost ones.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
@@ -65,9 +65,9 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		original.refs.release()
 		return v, err
 	}
-	// The function "whole" rebuilds the index, and reports whether all stream entries were recovered. To find out, it
-	// compares the checksum of the rebuilt entries with the checksum that the Raft snapshot recorded. A match proves
-	// that any repairs of flipped bits were right, and that each lost entry was replaced by an equal one.
+	// The function below rebuilds the index, and reports whether all stream entries were recovered. That is so if the
+	// rebuilt entries have the count and the checksum that the Raft snapshot recorded. A match proves two things: each
+	// repair of a flipped bit was right, and each lost entry was replaced by an equal one.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -129,7 +129,8 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 	return events
 }
 
-// namesOf returns the names of the streams whose state decides the outcome of the command c.
+// namesOf returns the names of the streams on which the result of the command c depends. The replay must know the state
+// of these streams to repeat c reliably.
 func (v *Salvage) namesOf(c *Command) (names []Name) {
 	switch {
 	case c.Name == "", c.Op == OpBucket, v.m.CheckName(c.Name) != nil:
@@ -165,7 +166,8 @@ func (v *Salvage) isAssumed(name Name) bool { return v.unconfirmed() && v.assume
 //   - an OpCreate for a name that has no stream entry;
 //   - an OpDelete without a condition or an identity.
 //
-// Neither qualifies if the stream entries that were recovered from the Fallback may already include the effect of c.
+// But mayTry always returns false if c is at or before log index v.to. The stream entries that came from the Fallback
+// may then already include the effect of c.
 func (v *Salvage) mayTry(c *Command) bool {
 	if c.Index <= v.to {
 		return false
@@ -176,9 +178,9 @@ func (v *Salvage) mayTry(c *Command) bool {
 
 // skip records that the replay leaves out the command c. names lists the streams that c affects.
 //
-// These streams now lack the effect of c, so their later commands must be skipped too. skip marks them in v.frozen for
-// that purpose. A stream is not marked if its entry was recovered from the Fallback, and already includes the effect of
-// c.
+// These streams now lack the effect of c, so their later commands must be skipped too. skip arranges that by setting
+// v.frozen for each of them. The exception is a stream whose entry came from the Fallback, if that entry already
+// includes the effect of c.
 //
 // If c may have allocated an incarnation when it was first applied, skip also advances the incarnation counter.
 func (v *Salvage) skip(c *Command, names []Name) {
@@ -199,9 +201,12 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	v.useIncarnations(c, v.m.lastStream)
 }
 
-// useIncarnations advances the incarnation counter for a command whose original outcome is unknown. To be safe, it
-// assumes that c allocated as many incarnations as such a command can. It records that the counter's new value is only
-// a guess, which a later command may confirm (see Salvage). lastBefore is the counter's value before c.
+// useIncarnations advances the incarnation counter for a command c whose original outcome is unknown. lastBefore is the
+// counter's value before c.
+//
+// A counter that is too low could hand out an incarnation twice. So useIncarnations assumes that c allocated the most
+// incarnations that it could have. It records that the counter's new value is only a guess, which a later command may
+// confirm (see Salvage).
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
@@ -217,8 +222,8 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	v.doubted = v.m.lastStream
 }
 
-// applied does the bookkeeping after the replay has applied c with result r. It records whether r rests on a guess
-// about lost stream entries, and so may differ from the command's original result.
+// applied is called after the replay has applied c, with the result r. If stream entries are lost, r may differ from
+// the result that c originally had. applied records the guesses that the replay makes by going on with r.
 //   - doubtful is true if the state of one of the command's streams was unknown ("in doubt", see Salvage).
 //   - before is the value of the incarnation counter before c was applied.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
@@ -248,8 +253,8 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 }
 
 // confirm checks whether the command c proves that the replay has guessed an incarnation correctly (see Salvage). c
-// comes from the original log, so the incarnations in it are the true ones. If one equals the incarnation that the
-// replay gave the same stream, v.confirmed advances to it.
+// comes from the original log, so the incarnations in it are the true ones. If the replay gave a stream the incarnation
+// that c has for it, confirm raises v.confirmed to that incarnation.
 //
 // If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that came from the
 // Fallback may be recent enough to include this flush already. confirm removes the ranges of such streams from c.
@@ -276,8 +281,8 @@ type Salvaged struct {
 	Unconfirmed []Name // streams whose incarnation may differ from the original; pass them to Renew with AllOffsets
 }
 
-// Finish makes the state consistent, and reports what was lost. Call it after the last command of the log is replayed.
-// Call Machine.Settle afterwards.
+// Finish ends the replay, and reports what was lost. It also removes the stream snapshots that have lost a part (see
+// dropUnpaired). Call Finish after the last command of the log is replayed, and then call Machine.Settle.
 func (v *Salvage) Finish() (*Salvaged, error) {
 	out := new(Salvaged)
 	if v.index == nil {
@@ -317,7 +322,8 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 	return out, errors.Join(v.index.err, v.m.Err())
 }
 
-// listGaps calls lose with a message for each range of stream names whose newest index entries may be lost.
+// listGaps reports each range of stream names in which the damaged index may have lost the newest entry of a stream. It
+// calls lose with one message per range, or with one general message if no range is known.
 func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	listed := false
 	for _, r := range v.index.remains {
@@ -366,9 +372,10 @@ func (m *Machine) dropUnpaired(lost func(Name)) {
 	})
 }
 
-// SizeObjects fills in the unknown sizes of cold objects, by calling the size function for each such object. Sizes can
-// be unknown after the repair of a damaged index (see Salvage): a recovered stream entry may refer to an object that
-// the machine had no record of. Call SizeObjects after Settle.
+// SizeObjects calls size for each cold object whose size is unknown, and stores the result. Call it after Settle.
+//
+// Sizes can be unknown after the repair of a damaged index (see Salvage). A recovered stream entry may refer to an
+// object that the machine did not know. Settle adds that object to the state, but without a size.
 func (m *Machine) SizeObjects(size func(object uint64) int64) {
 	for _, id := range tree(&m.objects).Keys() {
 		if o, _ := tree(&m.objects).Get(id); o.size == 0 {

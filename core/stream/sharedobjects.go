@@ -17,8 +17,9 @@ type sharedObjects struct {
 	objects []uint64 // sorted
 }
 
-// shareObjects records that the child group "to" references cold objects of this group. ranges has an element for each
-// such object. It says how much of the object's live data belongs to the streams that move to the child.
+// shareObjects records that the child group "to" references cold objects of this group. ranges maps the number of each
+// such object to the totals of the flushed ranges in it that move to the child. shareObjects transfers these totals
+// from this group to the child.
 func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
@@ -36,8 +37,8 @@ func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 }
 
 // releaseShared applies OpReturn, by which a child group gives up its references to shared cold objects. It ignores
-// objects that were already released. Parent and child number the same object differently, and the command has the
-// child's numbers (see translate).
+// objects that were already released. The command names the objects by the child's numbers for them. These differ from
+// the parent's numbers, so they must be converted (see translate).
 func (m *Machine) releaseShared(c *Command) Result {
 	back := make([]uint64, len(c.Objects))
 	for i, id := range c.Objects {
@@ -106,12 +107,13 @@ func rebuildShared(groups []*Machine) {
 	}
 }
 
-// Borrowed filters a list of cold objects: it returns those that another group created, and that this group references
-// because of a split. lender is the parent group, which keeps these objects alive for this group.
+// Borrowed returns those of the given cold objects that another group created. This group references such objects
+// because of a split. lender is the parent group, which keeps them alive for this group.
 //
-// Giving up such an object takes two commands, in this order:
-//   - OpReturn, proposed to the parent, releases this group's reference.
-//   - OpSweep, proposed to this group, removes the object from this group's garbage list.
+// Giving up such an object takes two commands:
+//   - First, propose OpReturn to the parent. It releases this group's reference.
+//   - Then propose OpSweep to this group. It removes the object from this group's garbage list, so it must come last:
+//     until then, the list shows that the reference may still need to be released.
 func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

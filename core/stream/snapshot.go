@@ -67,8 +67,8 @@ func (m *Machine) Freeze() *Snapshot {
 
 const (
 	snapshotMagic = "URSNAP"
-	// The following are the format versions. A snapshot is written in the lowest one that can represent its state, so
-	// that older builds can read it during a rolling upgrade.
+	// These are the versions of the snapshot format. A snapshot is written in the lowest version that can represent the
+	// group's state, so that older builds can read it during a rolling upgrade.
 	undividedVersion = 3
 	dividedVersion   = 4
 	leveledVersion   = 5
@@ -161,7 +161,8 @@ func (s *Snapshot) version() byte {
 	return undividedVersion
 }
 
-// writeCounters writes the group's counters, its slots, and the usage of each bucket (see account).
+// writeCounters writes three kinds of items: the group's counters (such as its newest incarnation), its slots, and the
+// usage totals of each bucket (see account).
 func (s *Snapshot) writeCounters(e *itemWriter) {
 	counters := s.counters[:]
 	if s.level > 0 {
@@ -208,10 +209,12 @@ func (s *Snapshot) writeMetadata(e *itemWriter) {
 // group was the parent or the child of a split.
 func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnapshot(r) }
 
-// ReadSnapshot reads a machine from a Raft snapshot. The machine uses the index x, which may be nil.
-//   - From a large portable snapshot, it spills the idle streams to x while it reads.
-//   - A local snapshot (see WriteLocal) refers to index tables, so the machine that wrote it must have used the same
-//     index. If one of those tables is damaged, the new machine's Err reports that.
+// ReadSnapshot reads a machine from a Raft snapshot. The machine stores its idle streams in x, which may be nil.
+//
+// If the snapshot is portable and large, ReadSnapshot spills idle streams to x while it reads.
+//
+// If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index that holds them. If one
+// of these tables is damaged, the Err method of the new machine reports that.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
 	if err != nil || m.child == nil {
@@ -220,7 +223,8 @@ func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	return m, m.child.read(x, r)
 }
 
-// readSnapshot reads one group's state. It stops before the state of a split's child, if one follows.
+// readSnapshot reads one group's state from r. During a split, a snapshot continues with the initial state of the child
+// group. readSnapshot leaves that part unread.
 func (x *Index) readSnapshot(r io.Reader) (_ *Machine, err error) {
 	version, err := readHeader(r)
 	if err != nil {
@@ -348,7 +352,8 @@ func (in *restorer) register(s *state) {
 	}
 }
 
-// setCounters decodes the counters. Snapshots at feature version 0 omit the feature version.
+// setCounters decodes the item that holds the group's counters (see writeCounters). The item has five counters, and up
+// to two optional values: the feature version and m.removed. Each is 0 if it is absent.
 func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
 	if len(c) < 5 || len(c) > 7 {

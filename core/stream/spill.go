@@ -25,11 +25,11 @@ type Spill struct {
 
 // SpillOptions configure a Spill.
 type SpillOptions struct {
-	// Published is the log index up to which the group's latest checkpoint has all changes. Tombstones of later
-	// deletions are kept, because the next checkpoint must record those deletions.
+	// Published is a log index. The group's latest checkpoint includes all changes up to that index. The spill keeps
+	// the tombstones of streams that were deleted later, because the next checkpoint must still record those deletions.
 	Published uint64
-	// Rewrite replaces all index tables, so that no data of removed streams and no outdated entries remain in the
-	// index.
+	// If Rewrite is true, the spill replaces all index tables. No data of removed streams, and no outdated entries,
+	// then remain in the index.
 	Rewrite bool
 	// Room limits the disk space that the spill needs. A spill writes a new table that merges its own rows with the
 	// newest existing tables. Room is the most bytes of existing tables that it may merge. There is no limit if Room is
@@ -37,8 +37,8 @@ type SpillOptions struct {
 	Room int64
 }
 
-// idleEntry is the cached entry of an idle stream, as a spill found it. When the spill is done, EndSpill drops the
-// entry from the cache, unless the stream has changed meanwhile.
+// idleEntry is the entry that an idle stream had in the cache when a spill began. EndSpill drops the entry from the
+// cache, unless the stream has changed since then.
 type idleEntry struct {
 	*state
 	sum uint64 // the checksum to add to streamSet.sum
@@ -119,8 +119,9 @@ func (p *Spill) Write() error {
 	return nil
 }
 
-// mergeRatio decides which tables a spill merges into its new table. The spill goes through the tables from newest to
-// oldest. It stops at the first one that has more than mergeRatio times as many rows as it has collected so far.
+// mergeRatio decides which tables a spill merges into its new table. The spill starts with its own rows, and adds
+// existing tables from newest to oldest. It stops before the first table that has more than mergeRatio times the number
+// of rows collected so far.
 //
 // Table sizes thus grow geometrically. So the number of tables is logarithmic in the number of streams, and so is the
 // number of times that an entry is rewritten.

@@ -30,8 +30,10 @@ var (
 	ErrIndivisible = errors.New("group has too few slots to split, or the new group's number is taken")
 )
 
-// Child is the immutable initial state of a split's child group. It has no Release method. So its index tables stay on
-// disk until Go's garbage collector frees the Child.
+// Child is the immutable initial state of a split's child group.
+//
+// A Child holds references to index tables, and has no method to release them. The tables stay on disk at least until
+// Go's garbage collector frees the Child.
 type Child struct {
 	Group  uint32   // the child's number
 	Index  uint64   // log index of the parent's OpSplit; the child's log continues from there
@@ -44,8 +46,8 @@ type Child struct {
 	salvage *Salvage // set if a Salvage replayed the split: its state at that point, from which the child's replay continues
 }
 
-// Machine returns a machine with the child's initial state, which the caller owns. The first call is fast; later calls
-// make a copy.
+// Machine returns a machine with the child's initial state. The caller owns that machine. The first call is fast,
+// because it returns the machine that the split has built. Each later call has to build a copy.
 func (h *Child) Machine() (*Machine, error) {
 	if live := h.live.Swap(nil); live != nil {
 		return live, nil
@@ -67,10 +69,11 @@ func (h *Child) WithoutState() *Child {
 	return &Child{Group: h.Group, Index: h.Index, Term: h.Term, Voters: h.Voters}
 }
 
-// Snapshot returns the new group's state.
+// Snapshot returns the child group's initial state as a Snapshot.
 func (h *Child) Snapshot() *Snapshot { return h.state }
 
-// Child returns the initial state of the latest split's child, or nil after OpSplitDone.
+// Child returns the initial state of the child group of an unfinished split. It returns nil if there is no such split.
+// A split is unfinished from OpSplit until OpSplitDone.
 func (m *Machine) Child() *Child { return m.child }
 
 // split applies OpSplit. Repeating it for the same child has no effect.
@@ -102,8 +105,9 @@ func newChild(c *Command, m *Machine) *Child {
 	return h
 }
 
-// newGroup returns an empty machine for a child of this group. The child's counters start from the parent's values, so
-// it allocates higher incarnations than any that the parent has allocated so far.
+// newGroup returns an empty machine for a child of this group. The child continues the parent's counters of
+// incarnations and of metadata versions. So each incarnation that the child allocates is higher than all that the
+// parent had allocated before the split.
 func (m *Machine) newGroup(group uint32) *Machine {
 	return &Machine{
 		generation:  m.generation,
@@ -145,9 +149,10 @@ type MovedSlots struct {
 	Group uint32
 }
 
-// Own tells the machine which slots its group got when the cluster was created. It does nothing if the group has been
-// the parent or the child of a split. Such a group already knows its slots, because a split records them in the
-// replicated state.
+// Own sets the machine's slots to share, which must be the slots that the group got when the cluster was created.
+//
+// It does nothing if the group has been the parent or the child of a split. Such a group already knows its slots,
+// because a split records them in the replicated state.
 func (m *Machine) Own(share slot.Share) {
 	if !m.divided() {
 		m.share = share
@@ -161,7 +166,7 @@ func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSl
 func (m *Machine) Share() slot.Share { return m.share }
 
 // Claim is like Share, but returns nil if the group still has its initial slots, because it was never the parent or the
-// child of a split. Roots and heartbeats record the result.
+// child of a split. The result is stored in the object store, in the root of the group's checkpoint and in heartbeats.
 func (m *Machine) Claim() *slot.Share {
 	if !m.divided() {
 		return nil
@@ -175,8 +180,8 @@ func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 // CheckName returns an error that wraps ErrMoved if another group has the slot of a stream.
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
 
-// CheckHome returns an error that wraps ErrMoved if a metadata entry belongs to another group. The argument is the
-// entry's "home": the string that is hashed to select the entry's slot. HomeOf derives it from the entry's key.
+// CheckHome returns an error that wraps ErrMoved if the metadata entries with the given home belong to another group. A
+// home is the string that is hashed to select an entry's slot. Use HomeOf to get the home of a key.
 func (m *Machine) CheckHome(home string) error {
 	if home == "" {
 		return nil

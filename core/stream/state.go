@@ -70,8 +70,8 @@ func (s *state) readWriters() writers {
 	return *s.writers
 }
 
-// coldRange is a flushed range. It stores only its end, because each range begins where the previous one ends. The
-// first begins at state.begin.
+// coldRange is a flushed range. It does not store the stream position at which it begins, because that is where the
+// previous range ends. A stream's first range begins at the position that the method state.begin returns.
 type coldRange struct {
 	to      uint64
 	object  uint64
@@ -119,12 +119,12 @@ func (s *state) rangeBytes(i int) uint64 {
 // unflushed returns how many of the stream's bytes are not yet in a cold object.
 func (s *state) unflushed() int64 { return int64(s.tail - s.flushed()) }
 
-// slackShare sets the extra time, called slack, that a stream lives beyond its sliding TTL. The slack is
-// TTL/slackShare.
+// slackShare is a divisor: a stream with a sliding TTL lives TTL/slackShare longer than its TTL. This extra time is
+// called the slack.
 //
-// Every read renews the TTL, but to limit writes, a renewal is written to the log at most once per slack period. So the
-// latest read can be up to one slack period later than the log says. The extra time keeps the stream from expiring too
-// early in that case. Expiring late is safe.
+// Every read should renew the TTL. To limit writes to the log, a read records a renewal only if the previous one is at
+// least as old as the slack. So the latest read can be later than the recorded renewal, by up to the slack. The extra
+// time keeps the stream from expiring too early in that case. Expiring late is safe.
 const slackShare = 8
 
 // deadline returns when the stream expires, in Unix milliseconds. ok is false if it never
@@ -217,7 +217,7 @@ func (s *state) readExtra() extraFields {
 	return *s.extra
 }
 
-// refs returns the references that forks hold to this stream. The caller must not modify the result.
+// refs returns the Fork.Ref of each fork that holds a reference to this stream. The caller must not modify the result.
 func (s *state) refs() []string { return s.readExtra().refs }
 
 // A stream's attributes are a small JSON object in which an application can store, for example, a title. The machine

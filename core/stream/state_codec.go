@@ -38,7 +38,8 @@ func flagIf(set bool, flag uint64) uint64 {
 	return 0
 }
 
-// append encodes the stream's entry. In a snapshot, its unflushed bytes follow in separate items.
+// append appends the encoding of the stream's entry to dst. The entry does not include the stream's unflushed bytes. A
+// Raft snapshot stores those in separate items after the entry (see eachHot).
 func (s *state) append(dst []byte) []byte {
 	dst = appendBytes(dst, s.name)
 	dst = binary.AppendUvarint(dst, s.id)
@@ -90,8 +91,8 @@ func (s *state) appendLists(dst []byte) []byte {
 // appendRefs encodes the list of references that forks hold to the stream. If the stream stores an identity, appendRefs
 // also encodes the identity, as the first element of that list.
 //
-// The identity has no field of its own for the sake of edges and Lambda functions up to release 0.3. They refuse a
-// stream entry with an unknown field, but they ignore the elements of this list.
+// A separate field for the identity would break edges and Lambda functions up to release 0.3, because they refuse a
+// stream entry with an unknown field. They ignore the elements of this list, so the identity is safe there.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)
@@ -123,7 +124,10 @@ func (s *state) decodeRefs(d *Decoder, flags uint64) {
 const hotItemBytes = 1 << 20
 
 // eachHot divides the stream's unflushed bytes into items for a Raft snapshot. Each item has about hotItemBytes bytes,
-// and ends where an append ended. For each item, eachHot calls fn with a function that encodes the item.
+// and ends where an append ended.
+//
+// eachHot calls fn once for each item, until fn returns false. fn can call encode to append the item's encoding to a
+// buffer.
 func (s *state) eachHot(fn func(encode func([]byte) []byte) bool) {
 	ends := s.hot.Ends(nil, s.flushed(), s.tail)
 	for from := s.flushed(); len(ends) > 0; {
@@ -206,9 +210,10 @@ func (d *Decoder) writers(seq string) *writers {
 	return &writers{seq, t}
 }
 
-// valid reports whether the stream's positions (trim points, flushed ranges and tail) are in the order that the state
-// machine assumes. It is meant to detect bugs, not damage on disk. The file that holds a snapshot has a checksum for
-// that.
+// valid reports whether the stream's positions are in the order that the state machine assumes. It checks the first
+// stored byte, the first readable byte, the ends of the flushed ranges, and the tail.
+//
+// Its purpose is to detect bugs. Damage on disk is detected by the checksum of the file that holds the Raft snapshot.
 func (s *state) valid() bool {
 	at := s.begin().Position
 	for _, r := range s.cold {

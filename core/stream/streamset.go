@@ -24,8 +24,8 @@ type streamSet struct {
 	count int    // of streams
 	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
 
-	// The following three fields are log indexes. This package calls a log index a "stamp" if it records when something
-	// changed.
+	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
+	// a change.
 	changed    uint64 // of the newest change of an entry
 	flushStamp uint64 // of the newest flush
 	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
@@ -41,9 +41,10 @@ type streamSet struct {
 // indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.
 type indexFailure struct{ err error }
 
-// frozen returns a read-only copy of t, which shares the stream states with t. The caller has two duties:
-//   - Increment Machine.generation, so that the machine copies a shared state before changing it.
-//   - Call refs.release on the copy when done with it, to release the index tables.
+// frozen returns a read-only copy of t, which shares the stream states with t. The caller must do two things:
+//   - Increment Machine.generation before the machine changes again. The machine then copies each shared state before
+//     changing it.
+//   - Call refs.release on the result when done with it, to release the index tables.
 func (t *streamSet) frozen() *streamSet {
 	c := *t
 	c.cache, c.refs, c.applying = copyTree(&t.cache), t.disk.retain(), nil
@@ -70,7 +71,8 @@ func (t *streamSet) check(err error) bool {
 // Len returns the number of streams.
 func (t *streamSet) Len() int { return t.count }
 
-// Get returns a stream, and reads the index on a cache miss. It caches the result only during Apply.
+// Get returns the named stream. If the cache has no entry for the name, Get reads the index. It adds the result to the
+// cache only during Apply, because at other times it may run concurrently with other readers.
 func (t *streamSet) Get(name Name) (*state, bool) {
 	s, ok := tree(&t.cache).Get(name)
 	if !ok && t.disk != nil {
@@ -113,9 +115,10 @@ func (t *streamSet) insert(s *state) {
 	}
 }
 
-// replace replaces a stream's current state, old, by next. It also maintains t.sum, the sum of the checksums of the
-// streams that are unchanged since they were spilled. If old was such a stream (its generation is 0), replace subtracts
-// its checksum.
+// replace makes next the current state of a stream, in place of old.
+//
+// It also maintains t.sum, the sum of the checksums of the streams that are unchanged since they were spilled. If old
+// belongs to that sum, which generation 0 indicates, replace subtracts the checksum of old.
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
@@ -123,11 +126,12 @@ func (t *streamSet) replace(old, next *state) {
 	t.set(next)
 }
 
-// maxTombstones limits the cached tombstones of a streamSet that has no Index, and so never spills. All tombstones are
-// dropped once their number exceeds the number of streams plus maxTombstones.
+// maxTombstones limits the tombstones in the cache if the streamSet has no Index. Such a set never spills, so
+// tombstones would pile up. It therefore drops all of them once they outnumber the streams by more than maxTombstones.
 const maxTombstones = 1024
 
-// remove replaces a stream by a tombstone.
+// remove replaces a stream by a tombstone. generation is the machine's copy-on-write generation, and stamp is the log
+// index of the removal.
 func (t *streamSet) remove(s *state, generation uint32, stamp uint64) {
 	t.replace(s, &state{generation: generation, name: s.name, absent: true, changed: stamp})
 	t.count, t.changed = t.count-1, stamp
@@ -171,8 +175,10 @@ func (t *streamSet) Ascend(startName Name, visit func(Name, *state) bool) {
 	t.ascend(startName, 0, func(s *state) bool { return s.absent || visit(s.name, s) })
 }
 
-// ascend is like Ascend, but also visits tombstones. minIndex is a log index that can save time: ascend may skip the
-// entries that have been neither changed nor flushed since then. Pass 0 to visit all entries.
+// ascend is like Ascend, but also visits tombstones.
+//
+// To save time, it may skip a stream entry whose last change and last flush were both before the log index minIndex.
+// Pass 0 to visit all entries.
 func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) bool) {
 	if t.disk == nil {
 		tree(&t.cache).Ascend(startName, func(_ Name, s *state) bool { return visit(s) })
@@ -181,11 +187,11 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	cache, types := tree(&t.cache).Iter(), new(mediaTypes)
 	cached, more := cache.Seek(startName), true
 	var invalid error
-	// To save time, skip the tables in which nothing has changed since log index minIndex.
+	// To save time, skip the tables whose rows all date from before log index minIndex.
 	//
-	// This cannot produce a wrong entry. If a stream's newest row is in a skipped table, the merge may return an
-	// outdated row of that stream from an older table. But the outdated row also dates from before minIndex, so the
-	// comparison with minIndex below filters it out.
+	// If a stream's newest row is in a skipped table, the merge may return an outdated row of that stream from an older
+	// table. That is harmless. The outdated row also dates from before minIndex, so the check of its stamp below leaves
+	// it out.
 	stack := slices.DeleteFunc(slices.Clone(t.disk.stack), func(in layer) bool { return in.newest < minIndex })
 	err := t.disk.merge(stack, entryKey(startName), []byte{keyEntry + 1}, func(key, value []byte, in *layer) bool {
 		hidden := false
@@ -205,9 +211,11 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	}
 }
 
-// eachKeyed calls visit with the streams of one category, until visit returns false. The index lists such streams under
-// extra keys (see secondaryKeys), and kind is the first byte of those keys. Cached streams are visited first. The index
-// may be out of date for them, so hasKey must report whether a cached stream is in the category.
+// eachKeyed calls visit with each stream that has a secondary key of the given kind, until visit returns false. For
+// example, the kind keyRetained selects forks, their sources and hidden streams (see secondaryKeys).
+//
+// Cached streams are visited first. Their keys in the index may be out of date, so eachKeyed calls hasKey to find out
+// whether a cached stream should have such a key.
 func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*state) bool) {
 	more := true
 	tree(&t.cache).Scan(func(_ Name, s *state) bool {

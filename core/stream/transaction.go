@@ -60,8 +60,8 @@ func (c *Command) appendAt(i int) *Command {
 	return &one
 }
 
-// trial returns a scratch machine on which a transaction can be tried. It has copies of the transaction's streams,
-// without their bytes.
+// trial returns a temporary machine on which the transaction c can be tried without affecting m. That machine has a
+// copy of the state of each stream in c. The copies have no hot bytes.
 func (m *Machine) trial(c *Command) *Machine {
 	t := NewMachine(m.Group())
 	t.level = m.level
@@ -133,7 +133,8 @@ func appendParts(dst []byte, parts []Result) []byte {
 	return dst
 }
 
-// parts decodes the results of a transaction's appends, and rejects nested Parts.
+// parts decodes Result.Parts, which holds one Result for each append of a transaction. Decoding fails if one of these
+// results has Parts of its own.
 func (d *Decoder) parts() []Result {
 	parts := make([]Result, d.Count(3))
 	for i := range parts {

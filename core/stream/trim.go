@@ -79,8 +79,8 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed updates the totals and queues after a trim of s. unflushed is the number of unflushed bytes that the trim has
-// dropped. cached is the number of flushed ranges that the trim has dropped from memory.
+// trimmed updates the totals and queues after a trim of s. The last two arguments say what the trim has dropped from
+// memory: unflushed is the number of unflushed bytes, and cached is the number of flushed ranges.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.died(cached, m.isCached)

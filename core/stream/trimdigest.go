@@ -17,8 +17,9 @@ import (
 // (see trimDigest).
 const DigestRestartLevel = 3
 
-// clear returns the partial block that the hash state buffers in clear text, converted to stored form. The digest
-// hashes JSON messages without their commas, so for JSON the commas are put back.
+// clear returns the stream bytes that the digest holds in clear text: the last partial block, which SHA-256 buffers.
+// The result is in stored form. The digest hashes JSON messages without the comma after each, so clear puts these
+// commas back.
 func (d *Digest) clear(json bool) []byte {
 	hashed := d.state[sha256.Size:][:d.length()%sha256.BlockSize]
 	if json {
@@ -27,8 +28,9 @@ func (d *Digest) clear(json bool) []byte {
 	return hashed
 }
 
-// clearFrom returns the position from which the stream's last bytes are readable in its digest, because SHA-256 buffers
-// them in clear text. It returns the tail if the digest buffers no bytes, or if the stream has no digest.
+// clearFrom returns the position of the first byte that the stream's digest holds in clear text. SHA-256 buffers its
+// last partial block, so the digest contains the bytes from that position to the tail. clearFrom returns the tail if
+// the digest buffers no bytes, or if the stream has no digest.
 func (s *state) clearFrom() uint64 {
 	if s.digest == nil {
 		return s.tail
@@ -71,12 +73,13 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded checks that e, a stream entry from a checkpoint, does not preserve bytes that should be erased. The
-// entry's digest contains up to 63 of the stream's last bytes in clear text, because SHA-256 buffers its last partial
-// block.
+// DigestIsNeeded reports whether a checkpoint may keep the digest in its stream entry e. The digest contains up to 63
+// of the stream's last bytes in clear text, because SHA-256 buffers its last partial block. The checkpoint must not
+// preserve these bytes once they should be erased.
 //
-// The result is true if the digest has no such bytes, or if the stream in s still stores them. It is false if they have
-// since been trimmed or deleted. A damaged index can also cause a false result, so check Err after one.
+// The result is true if the digest has no such bytes, or if the stream still stores them according to the snapshot s.
+// It is false if they have since been trimmed or deleted. It can also be false because the index is damaged, so check
+// Err whenever it is false.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.clearFrom()
 	return from == e.state.tail || s.Needs(e.state.name, e.state.id, from)

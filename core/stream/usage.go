@@ -44,7 +44,7 @@ func (m *Machine) Time() int64 { return m.time }
 // Memory returns how much memory, in bytes, is allocated for the hot bytes of all streams.
 func (m *Machine) Memory() int64 { return m.local.memory }
 
-// Unflushed returns how many bytes of all streams are not yet in a cold object.
+// Unflushed returns the total number of bytes in the group's streams that are not yet in a cold object.
 func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 
 // LastObject returns the highest number that this group has recorded for a cold object of its own. A new object must
@@ -156,7 +156,8 @@ func (all *overheads) countStream(s *state, sign int64) {
 	all.count(s.name.Bucket(), o, sign)
 }
 
-// countEntry adds or subtracts the overhead of a metadata entry, if the entry belongs to a subscription.
+// countEntry adds a metadata entry to the Overhead of the built-in bucket, or subtracts it if sign is -1. It ignores
+// entries that do not belong to a subscription.
 func (all *overheads) countEntry(key string, value []byte, sign int64) {
 	o := Overhead{MetadataBytes: int64(len(key) + len(value))}
 	switch kind, _, _ := strings.Cut(key, "/"); kind {

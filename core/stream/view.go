@@ -36,8 +36,9 @@ func (m *Machine) Touched(name Name) int64 {
 // Newest returns the highest incarnation that the group has allocated.
 func (m *Machine) Newest() uint64 { return m.lastStream }
 
-// NeedsExpire reports whether an OpExpire at time now would change the stream's recorded expiry. Usually this means
-// that the stream has expired, but no command has recorded that yet (see state.expiryOutdated).
+// NeedsExpire reports whether the stream needs an OpExpire at time now. Usually this means that the stream has expired,
+// but no command has recorded that yet. It can also mean that an expiry was recorded, and that the clock has since been
+// set back (see state.expiryOutdated).
 //
 // If it returns true, propose OpExpire before telling a client that the stream is gone. Until the expiry is recorded,
 // each command uses its own timestamp to decide whether the stream has expired. A command with a slightly earlier
@@ -156,8 +157,8 @@ func (p *Plan) add(s Span) {
 	p.To = s.To
 }
 
-// RecordEnds returns the positions in (from, to] at which appends ended, for the bytes that are still in memory. Like
-// InheritedPlan, it also finds streams that clients can no longer see.
+// RecordEnds returns the positions in (from, to] at which the data of an append ends. It covers only the bytes that are
+// still in memory. Like InheritedPlan, it also works for a stream that clients can no longer see.
 func (m *Machine) RecordEnds(name Name, id, from, to uint64) []uint64 {
 	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
@@ -175,9 +176,11 @@ func (m *Machine) Each(startName Name, now int64, fn func(Info) bool) {
 	})
 }
 
-// List returns the streams that clients can see at now and whose names begin with prefix, in name order starting at
-// startName. It examines at most maxEntries stream entries, including invisible ones, so it may return fewer streams
-// than that. The second result is the name at which to continue, or "" at the end.
+// List returns the streams whose names begin with prefix, and that clients can see at the time now. They are in name
+// order, starting at startName. next is the name at which to continue, or "" at the end.
+//
+// List examines at most maxEntries streams. Streams that clients cannot see count toward this limit, so a short result
+// does not mean that the listing is complete.
 func (m *Machine) List(prefix string, startName Name, now int64, maxEntries int) (found []Info, next Name) {
 	m.streams.ascend(startName, 0, func(s *state) bool {
 		switch {

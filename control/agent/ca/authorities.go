@@ -1,9 +1,10 @@
 // Package ca is the certificate authority (CA) of a cluster. It issues the nodes' certificates and rotates the
 // authority that signs them.
 //
-// All nodes share the authorities, which are kept in a secret. A new authority is trusted long before it starts
-// signing, and the old one long after it stops, so every node always accepts the certificates of all others. The
-// signing authority is determined by the certificates and the current time alone.
+// An authority is a CA certificate with its key. All nodes share one list of authorities, which is kept in a secret.
+// Nodes trust a new authority long before it starts signing, and still trust an old one long after it has stopped. So
+// every node always accepts the certificates of all others. Which authority signs depends only on the authorities'
+// certificates and the current time.
 //
 // The package does not know where the secret is kept.
 package ca
@@ -98,7 +99,9 @@ func Due(certificate []byte, now time.Time) bool {
 	return err != nil || now.After(c.NotAfter.Add(-certificateLifetime/2))
 }
 
-// signer returns the newest authority that is old enough for every node to trust it, or the oldest one if none is.
+// signer returns the key and certificate of the authority that signs new certificates. That is the newest authority
+// whose age is at least signsAfter, because every node trusts it by then. If all authorities are younger, it is the
+// oldest one.
 func (a Authorities) signer(now time.Time) (key *ecdsa.PrivateKey, certificate *x509.Certificate, err error) {
 	var chosen Authority
 	for _, authority := range a {

@@ -11,8 +11,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// Edges manages the certificate that all edges of a cluster share. Edges read it from a separate secret, so they
-// never see an authority's key. The certificate does not let them act as nodes.
+// Edges manages the one certificate that all edge servers of a cluster share. That certificate is kept in its own
+// secret, apart from the CA, so an edge never sees an authority's key. The certificate does not let an edge act as a
+// node.
 type Edges struct {
 	Authorities Secret // the secret with the CA, which Files.Refresh maintains
 	Secret      Secret // one PEM text: the certificate, its key, and all authorities

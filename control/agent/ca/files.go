@@ -119,7 +119,7 @@ func (f Files) renewAuthorities(ctx context.Context, s Secret, now time.Time) (A
 	return next, s.Write(ctx, version, text)
 }
 
-// read returns nil if the file does not exist.
+// read returns the content of the named file in f.Dir. For a missing file it returns nil and no error.
 func (f Files) read(name string) ([]byte, error) {
 	text, err := vfs.ReadFile(f.FS, path.Join(f.Dir, name), maxFile)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1,8 +1,8 @@
 // Package datadir replaces the contents of a node's data directory without deleting the old ones.
 //
-// The directory is usually a mount point, so it cannot be renamed. Its entries move one by one into a subdirectory, and
-// a small file in the directory, the Journal, records the progress. (It is unrelated to the node's Raft journal.) Every
-// operation can be repeated after a crash. No node may be started while that file exists.
+// The directory is usually a mount point, so it cannot be renamed. Instead, its entries are moved one by one into a
+// subdirectory. A small file in the directory, the Journal, records the progress. (It is unrelated to the node's Raft
+// journal.) No node may be started while the Journal file exists. Every operation can be repeated after a crash.
 //
 // The package does not know what the entries mean, or how a new directory is built.
 package datadir
@@ -50,7 +50,8 @@ const (
 	Installing Stage = "installing" // the scratch directory's entries are being moved in; this cannot be undone
 )
 
-// Journal describes a replacement that is under way. The zero value means that there is none.
+// Journal records how far the replacement of a data directory's contents has progressed. The zero value means that no
+// replacement is under way.
 type Journal struct {
 	Stage Stage  `json:"stage"`
 	Aside string `json:"aside"` // name of the subdirectory with the old contents
@@ -59,7 +60,7 @@ type Journal struct {
 	Source  string `json:"source,omitempty"`
 	Attempt string `json:"attempt,omitempty"`
 	// Cluster is the id of the cluster that the old contents of the data directory belong to. Disk is the data
-	// directory id of the new contents. It is empty until the new contents have been built.
+	// directory id of the new contents, or "" until they have been built.
 	Cluster string `json:"cluster,omitempty"`
 	Disk    string `json:"disk,omitempty"`
 }
@@ -73,7 +74,7 @@ type Dir struct {
 // Scratch returns the path of the subdirectory in which a recovery builds the new contents of the data directory.
 func (d Dir) Scratch() string { return filepath.Join(d.Path, scratchDir) }
 
-// Aside is where the old contents are kept.
+// Aside returns the path of the subdirectory into which the data directory's old contents are moved.
 func (d Dir) Aside(j Journal) string { return filepath.Join(d.Path, previousDir, j.Aside) }
 
 // FreeName returns an unused name for the subdirectory that receives the old contents (Journal.Aside). It tries stem,
@@ -126,8 +127,8 @@ func (d Dir) Finish() error {
 	return d.FS.SyncDir(d.Path)
 }
 
-// SetAside moves the directory's contents into the subdirectory d.Aside(j). The caller must have saved j first. It
-// fails while a node runs on the directory.
+// SetAside moves the data directory's contents into the subdirectory d.Aside(j). The caller must first record j with
+// Save. SetAside fails if a node is running on the directory.
 func (d Dir) SetAside(j Journal) error {
 	lock, err := d.FS.Lock(filepath.Join(d.Path, lockFile))
 	if errors.Is(err, vfs.ErrLocked) {

@@ -24,8 +24,9 @@ func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (pr
 	})
 }
 
-// bootstrapPlacement stores the cluster's initial placement, which until now each initial member has only computed for
-// itself. It returns true if the placement is stored now, or if the cluster needs none.
+// bootstrapPlacement stores the cluster's initial placement. Before this call, that placement exists only in the memory
+// of the initial members, each of which computes it. The result is true if the placement has been stored, or if the
+// cluster needs none.
 //
 // Call it before writing the first member list. Once that list exists, the bootstrap counts as complete and is not run
 // again, so the placement would never be stored.

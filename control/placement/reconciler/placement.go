@@ -50,9 +50,9 @@ func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placem
 
 // setsUnneeded reports whether the placement can drop its replica sets. A placement without them puts every group on
 // every member. So both of these must hold:
-//   - the cluster should have every group on every member, for example because it is small or has no shared object
-//     store;
-//   - the replica sets already assign every group to every member.
+//   - the member list calls for every group on every member, for example because the cluster is small or has no shared
+//     object store;
+//   - the current replica sets have already reached that goal, so dropping them moves no replica.
 func (r records) setsUnneeded() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
 }
@@ -80,8 +80,9 @@ func (k *Reconciler) reconcileSplits(ctx context.Context, r records, v placement
 // maxConcurrentReplicas limits how many replicas are opened or dropped at a time.
 const maxConcurrentReplicas = 16
 
-// reconcileReplicas opens the replicas that are assigned to this node, and drops the unassigned ones once their
-// groups have removed this node. The groups' leaders make the configuration changes.
+// reconcileReplicas opens the replicas that are assigned to this node. It drops a replica that is no longer assigned,
+// once the group has removed this node from its Raft configuration. It changes no Raft configuration itself: each
+// group's leader does that.
 func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []placement.Replica, v placement.View) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, 10*k.Timeout)
 	defer cancel()
@@ -117,8 +118,9 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 // assigned returns a function that reports whether the member should have a replica of a group. The answer comes from
 // the placement's replica sets. Without replica sets, a member normally has every group.
 //
-// The exception is a cluster that should have replica sets but has not stored them yet. There the member is assigned no
-// group, so that a joining member waits for the placement instead of opening a replica of every group.
+// There is one exception. The member list may call for keeping each group on only some members (List.Spread), while no
+// replica sets are stored yet. The member is then assigned no group. Otherwise a joining member would open a replica of
+// every group instead of waiting for the placement.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }

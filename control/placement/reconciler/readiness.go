@@ -8,8 +8,8 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// AwaitVoting blocks until this node counts towards the quorums of its groups (see placement.Startup). While it waits,
-// it calls step with a description of what is still missing. The reconciler must be running.
+// AwaitVoting blocks until this node counts towards the quorums of its groups (see placement.Startup). Meanwhile, it
+// reports progress by passing the callback a description of what it is waiting for. The reconciler must be running.
 func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(string)) error {
 	startup := placement.Startup{Member: k.Self, NewDisk: newDisk}
 	// Trigger extra rounds at first, so that a node that catches up quickly need not wait for the next regular round.

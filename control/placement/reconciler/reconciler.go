@@ -76,8 +76,9 @@ type Options struct {
 	// Cold reports whether this node has its copies of all cold objects. It must not block. If the function is nil, the
 	// copies count as complete.
 	//
-	// Cold must not lag behind Groups.View. Once View has reported a log entry as applied, Cold may report the copies
-	// as complete only if that also holds for the objects that the entry refers to.
+	// Cold must be at least as current as Groups.View. Suppose that View has reported a log entry as applied, and that
+	// the entry refers to a new cold object. Cold must then take that object into account before it reports the copies
+	// as complete.
 	Cold func() placement.Cold
 	// Health returns the state of this node's object store and certificates. It must not block. If nil, none is
 	// reported.
@@ -99,7 +100,7 @@ type Options struct {
 	Log      *slog.Logger     // nil disables logging
 }
 
-// Reconciler is the loop of one node. Methods may be called concurrently.
+// Reconciler runs the reconciliation loop on one node. Its methods may be called concurrently.
 type Reconciler struct {
 	Options
 	wake chan struct{} // signaled to start the next round at once
@@ -169,7 +170,8 @@ func (k *Reconciler) Run(ctx context.Context) {
 	}
 }
 
-// interval returns the time between idle rounds. It grows with the number of groups, which splits increase.
+// interval returns the time between idle rounds. It is longer in a cluster with many groups. It is computed from the
+// given status, because splits add groups while the reconciler runs.
 func (k *Reconciler) interval(s placement.Status) time.Duration {
 	return max(k.Interval, time.Duration(len(s.Groups))*k.PerGroup)
 }
@@ -329,7 +331,8 @@ func (k *Reconciler) publishStatus(r membership.List, v placement.View, reports 
 	k.mu.Unlock()
 }
 
-// finish clears the moves in the status, and wakes the goroutines that wait for the end of the round.
+// finish ends a round. It empties the status's list of moves, because the round's moves are no longer running. It also
+// wakes the goroutines that wait for the end of the round.
 func (k *Reconciler) finish() {
 	k.mu.Lock()
 	k.status.Moves = []string{}

@@ -45,7 +45,7 @@ type Groups interface {
 	Checkpointed(group uint32) bool
 	// Objects returns the cold objects that the streams of a group need.
 	Objects(group uint32) []coldobject.ID
-	// Refers reports whether a stream of any replica needs an object.
+	// Refers reports whether any stream in one of this node's replicas references the object.
 	Refers(id coldobject.ID) bool
 	// TakeDamage returns the places where reads have found damage since the last call.
 	TakeDamage() []cold.Damage
@@ -78,8 +78,8 @@ type suspect struct {
 // NotFound notifies the auditor that a read did not find a key. It ignores keys that are not those of cold objects.
 func (a *Auditor) NotFound(key string) { a.suspect(cold.Damage{Key: key}) }
 
-// Conflict notifies the auditor that a conditional write failed with a conflict. It ignores keys that are not those of
-// roots.
+// Conflict notifies the auditor that a conditional write of the given key failed with a conflict. If the key is that of
+// a group's root, the auditor will check that root. Other keys are ignored.
 func (a *Auditor) Conflict(key string) {
 	if group, ok := manifest.ParseRootKey(key); ok {
 		a.mu.Lock()
@@ -123,7 +123,8 @@ func (a *Auditor) Roots() []uint32 {
 	return slices.Sorted(maps.Keys(a.roots))
 }
 
-// Run periodically checks the suspected and the confirmed losses, until ctx is done.
+// Run checks objects and roots that are suspected or known to be missing or damaged, and makes the spot checks. It
+// repeats this periodically until ctx is done.
 func (a *Auditor) Run(ctx context.Context, o Options) {
 	c := checker{Auditor: a, Options: o}
 	often, rarely := time.NewTicker(checkEvery), time.NewTicker(o.Every)
@@ -186,9 +187,9 @@ func (c *checker) checkSuspects(ctx context.Context) {
 // recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
 // needed.
 //
-// Checking an object that streams still reference costs requests to the store. To limit that cost, recheckObjects
-// counts the objects that it finds still lost. Once the count reaches the batch size, it checks only objects that no
-// stream references.
+// Checking an object that streams still reference costs requests to the store. To limit that cost, one call stops
+// checking such objects once it has found a fixed number of objects (the constant batch) to be still lost. It goes on
+// to check the objects that no stream references.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -241,8 +242,8 @@ func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (boo
 	return err == nil && slices.Contains(root.Keys(), key), err
 }
 
-// read repeats the read that found the damage. If d names no particular part of the object, it reads the first byte.
-// The caller's context must bypass caches.
+// read repeats the read that found the damage d. It reads the object's index or a byte range, whichever d specifies. If
+// d specifies neither, it reads the object's first byte. The context must bypass caches (see objstore.ReadOnce).
 func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) error {
 	source := objstore.Source{Store: c.Options.Objects, Key: d.Key}
 	switch {

@@ -39,16 +39,18 @@ type Status struct {
 // Complete reports whether the backup can be restored.
 func (s Status) Complete() bool { return s.Groups == s.Of && !s.Deleted }
 
-// Damaged reports whether all groups have written their parts, and some parts lack objects.
+// Damaged reports whether all groups have written their parts, but some part needs objects that are missing from the
+// object store. It is false for a backup that is being deleted.
 func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.Of && !s.Deleted }
 
-// Groups gives access to the metadata of all groups, wherever they are led.
+// Groups gives access to the metadata entries of all groups in the cluster, including groups that other nodes lead.
 type Groups interface {
 	// Each calls the given function concurrently for every group, including the children of splits in progress.
 	Each(ctx context.Context, do func(ctx context.Context, group uint32) error) error
 	// Metadata returns a group's metadata entries whose keys have the given prefix. The read is linearizable.
 	Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error)
-	// Commit proposes a command to a group, and returns the error of its result.
+	// Commit proposes a command to a group and waits for the result. If the group rejects the command, Commit returns
+	// the reason as its error.
 	Commit(ctx context.Context, group uint32, c *stream.Command) error
 }
 
@@ -63,8 +65,9 @@ type Manager struct {
 
 const (
 	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
-	// kickTimeout bounds the wait for kickCall, the RPC that wakes another member's flusher. The bound is needed
-	// because that member may be down. A member that misses the call acts on the backup notes at its next checkpoint.
+	// kickTimeout limits the wait for kickCall, because the called member may be down. kickCall is the RPC that makes
+	// another member act on the backup notes at once. A member that misses the call acts on them at its next
+	// checkpoint.
 	kickTimeout = time.Second
 )
 

@@ -9,9 +9,9 @@ import (
 	"sort"
 )
 
-// A block consists of a header and up to BlockSize bytes of payload. The last block of an object may be shorter than
-// the others. The header has the payload's length and precedes the payload, so a reader can find the end of that block
-// without knowing the object's size.
+// A block consists of a header, followed by up to BlockSize bytes of payload. Only the last block of an object may have
+// a shorter payload. The header contains the payload's length, so a reader can find the end of the last block without
+// knowing the object's size.
 const (
 	headerSize = 8 // checksum, version, and payload length minus one
 	stride     = headerSize + BlockSize
@@ -30,9 +30,9 @@ func sealBlock(header []byte, id ID, block uint64, version uint16, length int, s
 // bytes are the object's ID, the block's number, and the block's header without the checksum field.
 const positionSize = 20
 
-// blockSum returns a block's checksum, given the checksum of its payload. It also covers the object's ID and the
-// block's number, so that a block from another object or position fails verification. Finally, it covers the header's
-// version and length fields.
+// blockSum returns a block's checksum, given the checksum of the block's payload. Besides the payload, the result
+// covers the version and length fields of the header, the object's ID and the block's number. So a block that comes
+// from another object, or from another place in this object, fails verification.
 func blockSum(payload uint32, id ID, block uint64, header []byte) uint32 {
 	var place [positionSize]byte
 	binary.LittleEndian.PutUint32(place[0:], id.Group)
@@ -106,7 +106,7 @@ func (p *packer) open() {
 	p.starts, p.parts = append(p.starts, len(p.parts)), append(p.parts, p.header)
 }
 
-// close fills in the header of the block that is open, if one is.
+// close completes the block that is being filled, by writing its header. It does nothing if there is no such block.
 func (p *packer) close() {
 	if p.header == nil {
 		return
@@ -115,7 +115,8 @@ func (p *packer) close() {
 	p.header, p.filled, p.sum = nil, 0, 0
 }
 
-// blocks returns the byte slices that make up each block. A block's first slice is its header.
+// blocks returns one element for each block. The element is the list of byte slices that make up the block: first its
+// header, then the parts of its payload.
 func (p *packer) blocks() [][][]byte {
 	blocks, end := make([][][]byte, len(p.starts)), len(p.parts)
 	for i, start := range slices.Backward(p.starts) {
@@ -145,7 +146,8 @@ func (r *Range) encodeEnds() ([]byte, error) {
 	return joinEnds(r.From, r.To, r.Copied)
 }
 
-// joinEnds merges the record ends of adjacent index entries into the encoding for the single range [from, to).
+// joinEnds returns the encoded record ends of the range [from, to). It takes them from the given entries, which must be
+// in order and cover that range exactly.
 func joinEnds(from, to uint64, entries []Entry) ([]byte, error) {
 	var b []byte
 	at, last := from, from
@@ -179,7 +181,8 @@ func validEnds(from, to uint64, b []byte) bool {
 	return true
 }
 
-// Ends returns the position after each record of this range, as far as it lies within (from, to]. There may be millions.
+// Ends iterates over this range's record ends that are in (from, to]. All of these are stream positions. A range may
+// have millions of record ends.
 func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		mark := e.markBefore(from)
@@ -201,15 +204,15 @@ const markMemory = 16
 
 // endMark is a shortcut into a range's list of record ends. The list is delta-encoded, so decoding can start only at
 // its beginning or at an endMark. Without endMarks, a reader would decode the list from its beginning for each page of
-// the range. They exist only in memory.
+// the range. endMarks are kept only in memory; they are not stored in the object.
 type endMark struct {
 	end uint64 // the last record end before this position
 	at  int    // byte offset in the encoded record ends
 }
 
-// markEnds returns the endMarks for a range that starts at the stream position from. The table argument is the range's
-// encoded list of record ends, and must be valid. The marks are about markEvery bytes apart in that list, so a list of
-// at most that size gets none.
+// markEnds returns the endMarks for a range's encoded list of record ends (table), which must be valid. The range
+// starts at the stream position from. There is one endMark for about every markEvery bytes of the list. A list of
+// markEvery bytes or fewer gets none.
 func markEnds(from uint64, table []byte) (marks []endMark) {
 	for at, next := 0, markEvery; next < len(table); {
 		delta, n := binary.Uvarint(table[at:])

@@ -7,7 +7,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Range is a stream's range to be written into an object.
+// Range is an input of Build: the bytes of one stream between the positions From and To.
 type Range struct {
 	Name  stream.Name
 	ID    uint64 // incarnation of the stream
@@ -16,9 +16,8 @@ type Range struct {
 	Parts [][]byte // the bytes of [From, To), in order
 	Ends  []uint64 // where records end, strictly ascending, within (From, To]
 
-	// Copied is set instead of Ends if the bytes are copied from other objects. Each cold object has an index with
-	// one Entry for each of its ranges. Copied holds the entries of the source ranges, from which Build takes the record
-	// ends. The source ranges must be adjacent and cover [From, To).
+	// Copied is set instead of Ends if the bytes are copied from other cold objects. It holds the Entry of each source
+	// range, and Build takes the record ends from these. The source ranges must be adjacent and cover [From, To).
 	Copied []Entry
 }
 

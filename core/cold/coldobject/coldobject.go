@@ -1,11 +1,14 @@
 // Package coldobject implements the file format of cold objects. An object holds ranges of many streams of one group,
 // one after the other, and ends with an index.
 //
-// The bytes of all ranges form one logical sequence, divided into blocks of BlockSize. Each block has a small header
-// with a version and a checksum, so a ranged read can be verified without the index. In version 2, a block's position
-// is computed from its logical offset. In version 3, blocks are compressed separately, and a table at the start of the
-// object has their positions. The index has the location and the record ends of each stream's range; a fixed-size
-// footer has the index's checksum. docs/internals/formats/cold-object.md has the byte layouts.
+// The bytes of all ranges, one after the other, form the object's payload. A logical offset counts bytes from the start
+// of the uncompressed payload. The payload is divided into blocks of BlockSize. Each block has a small header with a
+// version and a checksum, so a ranged read can be verified without the index.
+//
+// In version 2, a block's place in the object is computed from its logical offset. In version 3, blocks are compressed
+// separately, and a table at the start of the object says where they are. The index has the location and the record
+// ends of each stream's range. A fixed-size footer has the index's checksum. docs/internals/formats/cold-object.md has
+// the byte layouts.
 //
 // Invariants: an object never changes once it is written; every checksum covers the object's ID, so bytes of another
 // object fail verification; a read returns verified bytes or a *CorruptionError.
@@ -35,7 +38,7 @@ const (
 	// MaxIndex bounds the encoded index.
 	MaxIndex = 64 << 20
 
-	// MaxRead bounds the bytes of one Read.
+	// MaxRead is the largest number of payload bytes that one call of Reader.Read may request.
 	MaxRead = 8 << 20
 )
 
@@ -52,16 +55,18 @@ type ID struct {
 	Object uint64
 }
 
-// Of returns the ID of the object that a group refers to by the given number, in its state, read plans or tables. The
-// object may belong to another group, because the child of a split still references objects of its parent. In that case
-// the number also encodes the owning group, and the ID has that group.
+// Of converts an object number to an ID. The number is one that the given group uses in its state, read plans or
+// tables.
+//
+// Usually the object belongs to that group. But the child of a split also references objects of its parent. The number
+// of such an object encodes the owning group, and the returned ID names the owner.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}
 }
 
-// In returns the number that stands for this object in the given group's state. If the object belongs to another group,
-// that number also encodes the owning group. In is the inverse of Of.
+// In returns the number by which the given group refers to this object in its state. If the object belongs to another
+// group, the number also encodes that owner. The function Of converts such a number back to an ID.
 func (id ID) In(group uint32) uint64 { return stream.ObjectIn(group, id.Group, id.Object) }
 
 const suffix = ".cold"
@@ -90,18 +95,17 @@ func (id ID) Key() string {
 	return string(append(appendNumber(appendPrefix(buffer[:0], id.Group), id.Object, 16, 16), suffix...))
 }
 
-// PrivateKey returns the key of an object with metadata entries, "private/g00001/000000000000002a.cold",
-// which only nodes may read.
+// PrivateKey returns the key to use if the object stores a group's metadata entries, for example
+// "private/g00001/000000000000002a.cold". Only nodes may read such objects.
 func (id ID) PrivateKey() string { return PrivatePrefix + id.Key() }
 
-// PrivatePrefix is the key prefix of objects with metadata entries.
+// PrivatePrefix is the key prefix of the cold objects that store a group's metadata entries. See PrivateKey.
 const PrivatePrefix = "private/"
 
 // ParseAnyKey is like ParseKey, but also accepts the keys that PrivateKey returns.
 func ParseAnyKey(key string) (ID, bool) { return ParseKey(strings.TrimPrefix(key, PrivatePrefix)) }
 
-// ParseKey returns the ID that a key stands for, or false when the key is not
-// an object's.
+// ParseKey is the inverse of ID.Key. It returns false if the key is not one that ID.Key can return.
 func ParseKey(key string) (ID, bool) {
 	dir, name, _ := strings.Cut(key, "/")
 	group, err := strconv.ParseUint(strings.TrimPrefix(dir, "g"), 10, 32)

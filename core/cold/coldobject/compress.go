@@ -33,7 +33,8 @@ func (o *Object) Compress() {
 	}
 }
 
-// saves reports whether compression saves at least an eighth, which justifies decompressing on every read.
+// saves reports whether the compressed size is at least an eighth smaller than the plain size. A smaller saving is not
+// worth the cost of decompressing on every read.
 func saves(compressed, plain int) bool { return compressed <= plain-plain/8 }
 
 func sizeOf(parts [][]byte) (n int) {
@@ -76,8 +77,8 @@ func (c *compressor) block(number uint64, payload [][]byte) []byte {
 	return bytes.Clone(c.out)
 }
 
-// newEncoder returns an encoder that starts no goroutines. Frames have no checksum of their own,
-// because blocks and the index have one.
+// newEncoder returns a zstd encoder that starts no goroutines. It leaves out zstd's own checksum, because every block
+// and the object's index already have one.
 func newEncoder() *zstd.Encoder {
 	encoder, err := zstd.NewWriter(nil,
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(false),
@@ -97,9 +98,11 @@ const (
 	sampleSize = sampleRuns * sampleRun
 )
 
-// looksCompressible guesses from a sample whether a payload will compress. It counts the pairs of equal bytes in the
-// sample, and returns true if there are far more than in random data. This rules out encrypted or already compressed
+// looksCompressible guesses from a sample whether a payload will compress. This skips encrypted or already compressed
 // content without copying it, and takes much less time than computing the block's checksum.
+//
+// It counts the pairs of bytes that have the same value, anywhere in the sample. It returns true if there are far more
+// such pairs than random data would have.
 func looksCompressible(payload [][]byte) bool {
 	size := sizeOf(payload)
 	if size < sampleSize {

@@ -7,9 +7,11 @@ import (
 	"ursula/core/base/bitflip"
 )
 
-// CorrectFlip tries to repair a whole object in place by flipping one bit. If the object then passes Verify, it returns
-// the offset of the corrected byte. Otherwise it leaves the object unchanged. The repair relies on checksums alone, not
-// on a second copy, so the caller must report it.
+// CorrectFlip tries to repair a whole object in place by flipping one bit. If the object then passes Verify,
+// CorrectFlip returns the offset of the corrected byte in content. Otherwise it leaves the object unchanged.
+//
+// The caller must tell the operator about a repair, because only checksums confirm it, and no second copy of the
+// object.
 func CorrectFlip(ctx context.Context, id ID, content []byte) (offset int64, corrected bool) {
 	flip, found := findFlip(id, content)
 	if !found {

@@ -25,26 +25,28 @@ type Entry struct {
 	marks []endMark // positions at which decoding of the record ends can resume
 }
 
-// Index is the decoded index of an object. It is immutable and may be used concurrently. Each entry's list of record
-// ends is decoded only on demand, so an Index takes little more memory than its encoded form.
+// Index lists the stream ranges in one cold object. It is the decoded form of the index at the object's end, and is
+// unrelated to the stream index on a node's disk. It is immutable and may be used concurrently. Each Entry's record
+// ends are decoded only on demand, so an Index takes little more memory than its encoded form.
 type Index struct {
 	entries []Entry // sorted by Entry.compare; they do not overlap
 	memory  int
 	footer  footer
 }
 
-// entryMemory is the approximate size of an Entry without its name and ends.
+// entryMemory is the approximate size of an Entry in memory, in bytes. It excludes the stream's name and the list of
+// record ends.
 const entryMemory = 120
 
-// Entries returns the ranges, ordered by name, incarnation and offset. The
-// caller must not change them.
+// Entries returns one Entry for each range in the object, ordered by stream name, incarnation and start position
+// (From). The caller must not change them.
 func (x *Index) Entries() []Entry { return x.entries }
 
-// Memory is about how many bytes of memory the index holds.
+// Memory returns the approximate size of the index in memory, in bytes.
 func (x *Index) Memory() int { return x.memory }
 
-// Find returns the entry of the named stream that contains the given offset. As in a read plan, the offset counts bytes
-// of the object's uncompressed payload, not of the stream.
+// Find returns the Entry of the named stream whose bytes include the byte at the given offset. This is not a stream
+// offset: as in a read plan, it counts bytes from the start of the object's uncompressed payload.
 //
 // The name and the offset suffice to identify the entry. Find does not compare incarnations, because a restore can
 // change a stream's incarnation after the object was written.
@@ -74,7 +76,7 @@ func (e Entry) After(from uint64) Entry {
 	return e
 }
 
-// compare orders entries by name, incarnation and offset.
+// compare orders entries by stream name, then by incarnation, then by start position (From).
 func (e Entry) compare(other Entry) int {
 	if c := strings.Compare(string(e.Name), string(other.Name)); c != 0 {
 		return c
@@ -143,7 +145,8 @@ func decodeIndex(b []byte, ranges int, data uint64) (*Index, error) {
 	return x, nil
 }
 
-// minEntry is the minimum size of an encoded entry: a one-byte name, its length, and five more varints.
+// minEntry is the minimum size of an encoded Entry in bytes. An Entry has a name of at least one byte, and six varints
+// of at least one byte each.
 const minEntry = 7
 
 // decodeEntry decodes an entry, and reports whether it is valid in an object with the given payload size.
@@ -160,8 +163,8 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 	return e, e.To <= stream.MaxOffset && e.Offset+length <= data && validEnds(e.From, e.To, e.ends)
 }
 
-// tailSize is how much of an object's end is read at first: in most objects
-// it holds the footer and the whole index.
+// tailSize is how many bytes ReadIndex first reads from the end of an object. For most objects, these bytes include the
+// footer and the whole index, so no second read is needed.
 const tailSize = 64 << 10
 
 // ReadIndex reads and verifies an object's index, given the object's stored size. It returns a *CorruptionError or an
@@ -191,8 +194,8 @@ func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, erro
 	return x, nil
 }
 
-// openIndex verifies and decodes a stored index. The result shares no memory with the input, so that the larger read
-// buffer around it can be freed.
+// openIndex verifies and decodes an object's stored index. The input is usually a small part of a larger read buffer.
+// The result shares no memory with it, so that this buffer can be freed.
 func openIndex(stored []byte, f footer) (x *Index, err error) {
 	if checksum(stored) != f.indexSum {
 		return nil, ErrChecksum

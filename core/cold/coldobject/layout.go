@@ -6,9 +6,11 @@ import (
 	"math"
 )
 
-// A compressed (version 3) object begins with its block table, which has the same kind of header as a block. The table
-// holds the object's total uncompressed payload size. One number per block follows: the length of the block's stored
-// payload, minus one.
+// A compressed object (format version 3) begins with a block table, from which readers compute where each block is
+// stored. The table consists of:
+//   - a header, in the same format as a block's header;
+//   - the total size of the object's uncompressed payload, in 4 bytes;
+//   - for each block, the stored length of its payload minus one, in 2 bytes.
 const (
 	tableBlock = math.MaxUint32 // pseudo block number, used in the block table's checksum
 	tableFixed = 4              // size of the field that precedes the block lengths
@@ -26,14 +28,15 @@ type layout struct {
 
 func (l layout) compressed() bool { return l.starts != nil }
 
-// layoutMemory is the approximate size of a cached layout without its slice of block positions.
+// layoutMemory is roughly how many bytes of memory a cached layout takes, not counting the elements of layout.starts.
 const layoutMemory = 192
 
 // Memory implements lru.Sized.
 func (l layout) Memory() int { return layoutMemory + 4*len(l.starts) }
 
-// place returns the position and size, in the stored object, of the blocks that hold the logical bytes [offset,
-// offset+length). In version 2, the last block may be shorter than reported.
+// place takes the range [offset, offset+length) of the uncompressed payload, and returns which bytes of the stored
+// object hold that range's blocks. For an uncompressed object it assumes that all blocks are full, so the result may
+// reach beyond the object's last block.
 func (l layout) place(offset, length uint64) (from, size int64) {
 	if !l.compressed() {
 		return blockStart(offset / BlockSize), int64(Space(offset, length))
@@ -43,8 +46,10 @@ func (l layout) place(offset, length uint64) (from, size int64) {
 	return int64(l.starts[first]), int64(l.starts[end] - l.starts[first])
 }
 
-// encodeTable returns the block table with which a compressed object begins. The data argument is the object's total
-// uncompressed payload size. The lengths are those of each block's payload as stored.
+// encodeTable returns the block table with which a compressed object begins. Its arguments include two kinds of sizes,
+// both in bytes:
+//   - data is the size of the object's whole payload before compression.
+//   - lengths[i] is the size of block i's payload as it is stored.
 func encodeTable(id ID, data uint64, lengths []int) []byte {
 	b := make([]byte, headerSize, headerSize+tableFixed+2*len(lengths))
 	b = binary.LittleEndian.AppendUint32(b, uint32(data))
@@ -55,9 +60,12 @@ func encodeTable(id ID, data uint64, lengths []int) []byte {
 	return b
 }
 
-// decodeLayout returns an object's layout, given the object's first bytes. If the first header says version 3, it
-// verifies and decodes the block table. Otherwise it assumes version 2, which has no block table, and returns the zero
-// layout without any check. The blocks of such an object are verified when they are read.
+// decodeLayout returns an object's layout, given the object's first bytes. The format version in the first header tells
+// whether the object is compressed.
+//
+// For a compressed object (version 3), decodeLayout verifies and decodes the block table. Any other object is taken to
+// be uncompressed (version 2), and gets the zero layout. It has no block table, so nothing is verified here; its blocks
+// are verified when they are read.
 func decodeLayout(head []byte, id ID) (layout, error) {
 	if len(head) < headerSize || versionOf(head) != versionZstd {
 		return layout{}, nil

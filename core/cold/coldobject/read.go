@@ -116,9 +116,9 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// If the block table fails to decode, l is zero, and the object is read as an uncompressed one. That can
-		// succeed: an uncompressed object has no block table, but damage to its first header can make it appear to have
-		// one. Its other blocks are still readable.
+		// Do not fail yet if the block table cannot be decoded. The object may be an uncompressed one whose first
+		// header is damaged so that it looks compressed. Its other blocks are then still readable. So try to read it as
+		// uncompressed, which is what the zero layout in l means, and report tableErr only if that finds damage.
 		l, tableErr = decodeLayout(q.head, q.id)
 	}
 	if l.compressed() {
@@ -153,7 +153,7 @@ func (r *Reader) readCompressed(ctx context.Context, q *request, l layout) ([][]
 	return d.expand(q.buf, l, q.id, q.offset, q.length)
 }
 
-// request is one attempt of a Read.
+// request holds the arguments of Reader.Read, and the bytes that one attempt at that read has fetched so far.
 type request struct {
 	src            Source
 	id             ID
@@ -164,12 +164,12 @@ type request struct {
 	whole bool   // the head field holds the entire object
 }
 
-// readHead reads the beginning of the object into q.head. The caller needs those bytes to learn the positions of the
-// object's blocks.
+// readHead reads the beginning of the object into q.head. A compressed object has its block table there, which says
+// where each block is stored.
 //
-// If the requested range begins in the first block, readHead tries to fetch the range with the same request. It does
-// not know the range's stored size yet, so it reads as many bytes as an uncompressed object would need. That is nearly
-// always enough for a compressed object as well.
+// If the requested range begins in the first block, readHead reads on to the end of that range, to save a second
+// request. It cannot know yet where the range ends in the stored object, so it assumes that the object is uncompressed.
+// That nearly always covers the range in a compressed object too.
 func (q *request) readHead(ctx context.Context) error {
 	size := int64(HeadSize)
 	if q.offset < BlockSize {
@@ -180,8 +180,8 @@ func (q *request) readHead(ctx context.Context) error {
 	return err
 }
 
-// fetch reads a byte range of the stored object into the start of q.buf. It makes no request if readHead has already
-// read those bytes into q.head. The result is shorter than size if the object ends within the range.
+// fetch reads size bytes of the stored object, starting at from, into the start of q.buf. The result is shorter if the
+// object ends before that. If q.head already has the bytes, fetch takes them from there and makes no request.
 func (q *request) fetch(ctx context.Context, from, size int64) ([]byte, error) {
 	dst, have := q.buf[:size], int64(len(q.head))
 	switch {
@@ -205,7 +205,8 @@ func (q *request) readPlain(ctx context.Context) ([][]byte, error) {
 	return extractPlain(stored, q.id, q.offset, q.length)
 }
 
-// extractPlain verifies consecutive blocks of version 2 and returns the payload that was asked for.
+// extractPlain returns the range [offset, offset+length) of an uncompressed object's payload. The stored blocks that
+// hold this range must be at the start of buf. extractPlain verifies each of them.
 func extractPlain(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
 	parts := make([][]byte, 0, length/BlockSize+2)
 	skip := offset % BlockSize
@@ -214,7 +215,8 @@ func extractPlain(buf []byte, id ID, offset, length uint64) ([][]byte, error) {
 		if err != nil {
 			return nil, corrupt(id, blockStart(block), err)
 		}
-		// Only the last block can be short. If it ends before the requested range does, the object is truncated.
+		// Only an object's last block can have less than BlockSize bytes. So if this block lacks some of the requested
+		// bytes, no later block has them: the object is truncated.
 		if want := min(length, BlockSize-skip); skip+want > uint64(len(payload)) {
 			return nil, corrupt(id, blockStart(block), ErrTruncated)
 		}

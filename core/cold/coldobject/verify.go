@@ -6,8 +6,8 @@ import (
 	"fmt"
 )
 
-// Verify checks that the given bytes are the complete, intact object with this id: the index and every block must match
-// their checksums, and must decompress.
+// Verify checks that content is the complete, intact object with the given id. The object's index and all its blocks
+// must match their checksums, and whatever is compressed must decompress without error.
 func Verify(ctx context.Context, id ID, content []byte) error {
 	src := memory(content)
 	index, err := ReadIndex(ctx, src, id, int64(len(content)))
@@ -32,10 +32,10 @@ func Verify(ctx context.Context, id ID, content []byte) error {
 	return nil
 }
 
-// verifyStep is how many logical bytes Verify has in memory at a time.
+// verifyStep is how many bytes of uncompressed payload Verify checks at a time. It limits the size of Verify's buffer.
 const verifyStep = 4 * BlockSize
 
-// memory is an object that is held in memory.
+// memory is a Source that reads an object's stored bytes from a byte slice.
 type memory []byte
 
 // ReadAt implements Source.

@@ -35,7 +35,8 @@ type View interface {
 	EachFragmented(visit func(*stream.Flushed) bool)
 }
 
-// Copy describes adjacent ranges of a stream that are copied into a single range.
+// Copy is one item of a compaction plan. It takes one or more adjacent flushed ranges of a stream (Places), and writes
+// their bytes to the new object as a single range.
 type Copy struct {
 	Name   stream.Name
 	ID     uint64
@@ -43,7 +44,7 @@ type Copy struct {
 	Places []stream.Extent
 }
 
-// To returns the stream offset at which the copied range ends.
+// To returns the position in the stream at which the copied range ends.
 func (c *Copy) To() uint64 { return c.Places[len(c.Places)-1].To }
 
 // Marks identifies the objects that a plan must treat specially.
@@ -79,9 +80,10 @@ func Plan(v View, now int64, marks Marks) []Copy {
 	return planJoins(v, now, marks.Unreadable)
 }
 
-// plan collects the copies for one new object. Two sizes limit it:
+// plan collects the copies for one new object. It tracks two sizes, and is full when either reaches its limit:
 //   - The bytes field counts the stream bytes to copy. Its limit is maxBytes.
-//   - The places field estimates the size of the flush command that lists the copies. Its limit is maxPlaces.
+//   - The places field estimates the size, in bytes, of the flush command that will record the new locations. Its limit
+//     is maxPlaces.
 type plan struct {
 	copies        []Copy
 	bytes, places int
@@ -103,12 +105,12 @@ func (p *plan) add(s *stream.Flushed, first, last int) bool {
 	return p.bytes < maxBytes && p.places < maxPlaces
 }
 
-// placeSize estimates the bytes that one range of a stream takes in a flush command.
+// placeSize estimates how many bytes a flush command needs to record the location of one range of the given stream.
 func placeSize(s *stream.Flushed) int { return len(s.Name) + placeOverhead }
 
 const placeOverhead = 32
 
-// start returns the stream offset at which s.Places[place] begins.
+// start returns the position in the stream at which the flushed range s.Places[place] begins.
 func start(s *stream.Flushed, place int) uint64 {
 	if place == 0 {
 		return s.From
@@ -121,14 +123,15 @@ func start(s *stream.Flushed, place int) uint64 {
 // logarithmic number of times.
 const growth = 12
 
-// usage measures the part of an object that streams still reference. The bytes field counts those stream bytes. The
-// places field estimates the size, in bytes, of a flush command that lists their ranges.
+// usage describes the live part of an object: the ranges that streams still reference. It has two sizes, in bytes:
+//   - The bytes field is the total length of those ranges.
+//   - The places field estimates how much space it takes to list those ranges in a flush command.
 type usage struct {
 	object        uint64
 	bytes, places int
 }
 
-// full reports whether an object is so large that merging it with others is not worthwhile.
+// full reports whether an object has so many live bytes or ranges that merging it with others is not worthwhile.
 func (w usage) full() bool { return w.bytes >= maxBytes/8 || w.places >= maxPlaces/2 }
 
 // measure returns the usage of each readable object that has live ranges.
@@ -142,9 +145,9 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting returns a subset of the candidate objects whose live bytes together fit into one new object. The stale
-// argument holds the candidates, which may also be sparse objects. The first candidate with live bytes is chosen even
-// if it is too large.
+// chooseFitting chooses objects whose live bytes together fit into one new object. It chooses among the keys of its
+// second argument, for which Plan passes either the stale objects or the sparse ones. The first of them that has live
+// bytes is always chosen, even if it alone does not fit.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]bool {
 	chosen, bytes := map[uint64]bool{}, 0
 	for object := range stale {
@@ -161,9 +164,9 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 // least 1 MiB, and less than a quarter of it is live (still referenced). Compacting such an object frees at least three
 // times as many bytes as it copies.
 //
-// The object's index counts as live too. Otherwise a newly compacted object with a large index could look sparse, and
-// be compacted again. The index's size is estimated by usage.places, because an index lists the same ranges as a flush
-// command.
+// The bytes of the object's own index count as live too. Otherwise an object with a large index could look sparse right
+// after compaction, and be compacted again. The size of the flush command (usage.places) serves as an estimate of the
+// index's size, because both list the same ranges.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -179,8 +182,8 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 
 // small chooses small objects to merge into one new object. To avoid copying the same bytes often, it chooses none
 // unless one of these holds:
-//   - the chosen objects together fill the new object;
-//   - the new object is much larger than the largest chosen one, by at least the factor that the constant growth sets.
+//   - The chosen objects together fill the new object.
+//   - The new object is at least 12 times (the constant growth) as large as each chosen object.
 func small(objects map[uint64]usage) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
@@ -243,9 +246,9 @@ func planJoins(v View, now int64, unreadable map[uint64]bool) []Copy {
 	return p.copies
 }
 
-// idle reports whether a stream is unlikely to be used again soon, so that joining its small ranges is worthwhile.
-// (Elsewhere, an idle stream is merely one whose bytes are all flushed.) The time since the stream's last use must
-// exceed both:
+// idle reports whether a stream has been unused for so long that it is unlikely to be used again soon. Joining its
+// small ranges is then worthwhile. (This differs from the "idle stream" of other packages, which is any stream whose
+// bytes are all flushed.) The time since the stream's last use must exceed both:
 //   - one hour;
 //   - a quarter of the time between the stream's creation and its last use.
 func idle(s *stream.Flushed, now int64) bool {
@@ -253,7 +256,8 @@ func idle(s *stream.Flushed, now int64) bool {
 	return now-s.Touched > max(hour, (s.Touched-s.Created)/4)
 }
 
-// run is a sequence of adjacent ranges of a stream: Places[first:last].
+// run is a sequence of adjacent flushed ranges of one stream, which may be joined into one range. For a stream s, these
+// are s.Places[first:last].
 type run struct {
 	first, last int
 	bytes       uint64
@@ -289,9 +293,9 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join merges adjacent small runs into larger ones, and returns all other runs unchanged. A run is small if its size in
-// bytes is at most the given limit. To avoid copying the same bytes often, join merges runs only if their total size
-// exceeds that limit by a large factor (see growth).
+// join looks for sequences of adjacent runs that each have at most limit bytes, and merges each such sequence into one
+// run. It returns all runs, merged or not. To avoid copying the same bytes often, it merges a sequence only if the
+// result has at least growth*limit bytes.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i

@@ -13,7 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long Admit waits for the Gate to open. A command waits equally long for a leader election.
+// admitTimeout is how long Admit waits for the Gate to open. The value matches the time for which a command waits if
+// its group has no leader.
 const admitTimeout = 10 * time.Second
 
 // Gate decides whether a node may propose commands. It is unrelated to a bucket's creation fence, which other packages
@@ -40,8 +41,8 @@ func (g *Gate) shut(reason error) {
 	g.open()
 }
 
-// abandon shuts the Gate if it is still undecided, so that waiting commands fail. Guard.Run calls it on return, because
-// it will no longer open the Gate.
+// abandon shuts the Gate if it is still undecided, so that waiting commands fail. Guard.Run calls it before returning,
+// because nothing would open the Gate after that.
 func (g *Gate) abandon() {
 	g.decide.Do(func() {
 		g.reason.Store(new(group.ErrShutdown))
@@ -96,9 +97,12 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command changes only the cluster's internal records. Such commands must pass while
-// the Gate is undecided, or the node could deadlock at startup. The Gate normally opens only after the node has
-// compared its state with the store and has claimed a root, and both steps may need to commit such commands.
+// isBookkeeping reports whether a command changes only the cluster's internal data. That applies to flushes, and to
+// commands that set no metadata entries other than the cluster's identity and those below "cluster/".
+//
+// Such commands must pass while the Gate is undecided, or the node could deadlock at startup. The Gate normally opens
+// only after the node has compared its state with the store and has claimed a root. Both steps may need to commit such
+// commands.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

@@ -26,7 +26,8 @@ const (
 	// answerTimeout is how long a starting node waits for the store's first response before it serves without the
 	// store.
 	answerTimeout = 5 * time.Second
-	// compareTimeout is how long a starting node blocks commands while it compares its state with a reachable store.
+	// compareTimeout limits how long commands wait while a starting node compares its state with a reachable store. If
+	// the comparison takes longer, the Gate opens without waiting for the result.
 	compareTimeout = 30 * time.Second
 	// identityEvery is the interval at which a node reads the store's identity, to learn whether a restore has taken
 	// the store over. If so, the node stops. identityTimeout bounds each read. Together they bound how long a node
@@ -58,10 +59,11 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed reports the outcome of verifying the store at startup. The Guard calls it in two cases:
-	//   - With own=false if the first attempt fails and will be retried. The store's owner is then still unknown.
-	//   - With own=true when an attempt has shown that the store belongs to this cluster and has passed all other
-	//     checks. If Claimed returns an error, that attempt fails.
+	// Claimed is a callback that tells the node whether the object store is known to be this cluster's own. The Guard
+	// calls it in two cases while it verifies the store at startup:
+	//   - With own=false, if the first attempt fails and will be retried. The store's owner is then still unknown.
+	//   - With own=true, when an attempt has shown that the store belongs to this cluster and has no changes that the
+	//     node lacks. If Claimed returns an error, that attempt fails.
 	Claimed func(ctx context.Context, own bool) error
 	// Verified is called once, after the store has passed verification. From then on the node may write checkpoints.
 	Verified func(manifest.Identity)
@@ -96,7 +98,7 @@ func NewGuard(o Options) *Guard {
 // Gate returns the Guard's Gate. The node must call Gate.Admit before it proposes any command.
 func (g *Guard) Gate() *Gate { return g.gate }
 
-// Stopped reports whether the store must not be written any more.
+// Stopped reports whether Stop has been called. From then on, the node must not write to the object store.
 func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
 // Run does the Guard's work until ctx is done:
@@ -138,7 +140,8 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 // flusher has claimed that group's root, but no longer than answerTimeout.
 //
 // The wait matters if two nodes start at the same moment from copies of one data directory. Both pass the check at
-// startup, because the store has no changes that either lacks. But only one of them can claim the root.
+// startup, because the store has no changes that either lacks. But only one of them can claim the root, and the other
+// then stops. The wait keeps that node from accepting writes before it stops.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -233,8 +236,8 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 // GuardHeartbeat calls write, which writes the heartbeat. It keeps this node from overwriting the heartbeat of a
 // diverged copy of the cluster that uses the same store.
 //
-// To detect such a copy, it checks whether the root of group 0 shows commands that the group's lineage lacks. If so, it
-// stops the node. It makes this check at two points:
+// Such a copy shows in the root of group 0: the root then covers commands that the group's lineage in this cluster
+// lacks. If GuardHeartbeat finds that, it stops the node. It checks the root at two points:
 //   - before the write, if this node has not yet claimed that root in the given term;
 //   - after the write, if the write failed with manifest.ErrFenced.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {

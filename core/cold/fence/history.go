@@ -89,8 +89,9 @@ func ignoreUnreadable(err error) error {
 // compare checks that a group has lost no commands. The group's lineage must include all commands that the given root
 // and heartbeat status show.
 //
-// If the group has no quorum, its lineage is unavailable. compare then returns nil, so that this group does not keep
-// the others from using the store. That is safe, because the group's next leader checks the root when it claims it.
+// If the group has no quorum, its lineage is unavailable, and compare returns nil without checking. Otherwise one such
+// group would keep all groups on this node from using the store. Skipping the check is safe, because the group's next
+// leader makes the same comparison with the root when it claims that root.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

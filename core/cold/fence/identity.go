@@ -26,8 +26,9 @@ type Record interface {
 // Identity reads or creates the cluster's manifest.Identity, which is stored in the state of group 0. The cluster also
 // writes that value to its object store, to mark the store as its own.
 //
-// Even a cluster without a manifest has an identity, because edges need it to notice a recovery. A cluster that is
-// recovered from an older cluster's data gets a new identity, whose Parent field names the older one.
+// Even a cluster without a manifest has an identity. Edges need it to notice that the cluster was replaced by a new
+// one, recovered from the old cluster's data. The new cluster gets a new identity, whose Parent field names the old
+// one.
 type Identity struct {
 	Record Record // the metadata entry under IdentityKey
 	Groups int    // the number of groups that the cluster began with

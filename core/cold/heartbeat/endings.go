@@ -24,8 +24,9 @@ type Endings struct {
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
 	incomplete bool    // e.list lacks some streams that ended since the root's checkpoint
 
-	// The remaining fields describe the last cut: the view of the state from which the newest checkpoint is written.
-	// Unlike the checkpoint in e.root, that one may not be in the object store yet.
+	// The remaining fields describe the last cut, that is, the frozen state from which the newest checkpoint is
+	// written. That checkpoint may still be in progress, whereas e.root describes one that is already in the object
+	// store.
 	beforeCut          int    // number of leading elements of e.list that ended before the cut
 	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
 	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which clients may see only later
@@ -40,9 +41,10 @@ type ended struct {
 	changed bool
 }
 
-// Applied records the streams that a log entry has deleted or expired, given that entry's events. The groups argument
-// is the number of groups in the cluster. It limits how many streams are recorded, because all groups share the
-// heartbeat's limited space.
+// Applied records deleted and expired streams. Call it with the events that result from applying a log entry.
+//
+// The groups argument is the number of groups in the cluster. The heartbeat's size is limited, so with more groups,
+// each can record fewer streams.
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -64,8 +66,8 @@ func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 	}
 }
 
-// add appends an ended stream to e.list. It ignores a stream that was created after the last cut, because no checkpoint
-// has that stream.
+// add appends a deleted, expired or changed stream to e.list. It ignores a stream that was created after the state was
+// last frozen for a checkpoint, because readers cannot find that stream in any checkpoint.
 //
 // The heartbeat's size is limited, and each group may use an equal part of it. If the list outgrows that part, add
 // discards the list and marks it incomplete. The caller holds e.mu.
@@ -94,8 +96,9 @@ func (e *Endings) BeginCut() {
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut records the highest incarnation in the given cut. A stream with a higher incarnation is not in the checkpoint,
-// so the heartbeat need not report its deletion or expiry. Call EndCut after BeginCut, once the state is frozen.
+// EndCut stops tracking the streams that the new checkpoint will not contain: the heartbeat need not report their
+// deletion or expiry. These are the streams whose incarnation is higher than any in the cut. Call EndCut after
+// BeginCut, once the state is frozen.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -105,8 +108,9 @@ func (e *Endings) EndCut(cut *stream.Cut) {
 	}
 }
 
-// Published records that the checkpoint of the last cut is now in the object store. It drops the elements of e.list
-// that the checkpoint reflects (see BeginCut).
+// Published records that the checkpoint which began with the last BeginCut is now in the object store. It drops the
+// streams that were in e.list at that call. The checkpoint shows their deletion or change, so the heartbeat no longer
+// has to.
 func (e *Endings) Published(term, applied uint64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -135,8 +139,11 @@ func (e *Endings) overflowed() bool {
 	return e.root.term != 0 && e.incomplete
 }
 
-// status returns the group's status for the heartbeat, based on the state m. It returns a zero status if the last
-// checkpoint was not written in the given term, or if the list of ended streams is incomplete.
+// status returns the group's status for the heartbeat. It looks up the streams of e.list in m, the group's current
+// state. It returns a zero status, which means "unknown", in these cases:
+//   - The leader of the given term has not written a checkpoint yet.
+//   - e.list is incomplete.
+//   - A lookup in m has failed.
 func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.GroupStatus) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

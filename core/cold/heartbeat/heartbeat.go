@@ -80,7 +80,7 @@ func Asker(c rpc.Caller) func(context.Context, string) (Statuses, error) {
 	}
 }
 
-// Serve answers the calls of other members' Askers.
+// Serve registers the RPC handler through which other members request this node's statuses. Asker is the client side.
 func (r *Reporter) Serve(mux rpc.Mux) {
 	statusesCall.Handle(mux, func(ctx context.Context, _ string, _ rpc.None) (Statuses, error) { return r.Statuses(ctx), nil })
 }
@@ -167,7 +167,8 @@ func (r *Reporter) Statuses(ctx context.Context) Statuses {
 	return statuses
 }
 
-// confirm returns the status of one group, or zero if this node cannot confirm it.
+// confirm checks that this node still leads a group, and then returns the group's status for the heartbeat. It returns
+// a zero status if that check fails, or if the status is unknown (see Endings.status).
 func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	term := g.Term()
 	if err := g.Confirm(ctx); err != nil {

@@ -13,8 +13,8 @@ import (
 // BackupsPrefix is the prefix of the object keys under which the parts of backups are stored.
 const BackupsPrefix = "backups/"
 
-// BackupID identifies a backup. A name can be reused, but the Request field is unique. So a delayed write or deletion
-// for an earlier backup cannot affect a new backup with the same name.
+// BackupID identifies a backup by its name and by the request that created it. A name can be reused, but a request's id
+// is unique. So a delayed write or deletion for an earlier backup cannot affect a new backup with the same name.
 type BackupID struct {
 	Name    string `json:"name"`
 	Request string `json:"request"` // unique id of the request; begins with its time, such as 20261222T160512Z
@@ -57,8 +57,9 @@ func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *Backu
 	return b.Put(ctx, id.key(part.Root.Group), data)
 }
 
-// AdvanceBackup is like WriteBackup, but never replaces a part that a later leader has written. It recognizes such a
-// part by its greater BackupPart.To, because object numbers only grow. It then fails with objstore.ErrConflict.
+// AdvanceBackup is like WriteBackup, but fails with objstore.ErrConflict if a later leader has already written the
+// group's part. It detects that by comparing the parts' To fields, which bound the object numbers that they need.
+// Object numbers only grow, so a stored part with a higher To is from a later leader.
 //
 // Replacing that part would be unsafe. The given part has an older root, and objects that only the older root needs may
 // already be deleted.
@@ -130,8 +131,8 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 	return parts, nil
 }
 
-// Backups lists the backups that have at least minParts parts, sorted by name and time. It does not check that the
-// parts cover all slots, which a complete backup requires.
+// Backups lists the backups for which at least minParts groups have written their part, sorted by name and time. A
+// listed backup may still be incomplete: Backups does not check that those groups together own all slots.
 func Backups(ctx context.Context, b objstore.Store, minParts int) (found []BackupID, err error) {
 	parts := make(map[BackupID]int)
 	for object, err := range b.List(ctx, BackupsPrefix) {

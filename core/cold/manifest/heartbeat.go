@@ -41,19 +41,19 @@ type GroupStatus struct {
 
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
 
-	// Confirmed is the leader's applied log index. A starting node uses it to detect a disk rollback: if the group's
-	// log ends before this index, commands were lost. The root alone would not reveal the loss of commands that are
-	// newer than the last checkpoint.
+	// Confirmed is the log index up to which the leader had applied commands when it reported this status. A starting
+	// node uses it to detect a disk rollback: if the group's log ends before this index, commands were lost. A
+	// comparison with the root would miss the loss of commands that are newer than the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
-// Ended is the heartbeat's record of a stream that was deleted or has expired. The ID field is an incarnation of the
-// stream. That incarnation and all earlier ones of the same name have ended. (The heartbeat also uses this type for a
-// live stream whose entry in the checkpoint is outdated; see the Again field.)
+// Ended tells readers not to rely on a stream's entry in a checkpoint. Usually the reason is that the stream has ended,
+// that is, it was deleted or has expired. The other reason is that a live stream's entry is outdated; see the Again
+// field.
 //
-// A recreated stream always gets a higher incarnation. So a reader that finds the stream in a checkpoint can compare
-// incarnations: if the checkpoint's is at most ID, that stream has ended. This works for any checkpoint of the same
-// store epoch, whether it is older or newer than the heartbeat.
+// The ID field is the newest incarnation of the name that has ended. A recreated stream always gets a higher
+// incarnation. So if a reader finds the name in a checkpoint with an incarnation of at most ID, that stream has ended.
+// This holds for any checkpoint of the same store epoch, whether it is older or newer than the heartbeat.
 type Ended struct {
 	Name  string `json:"name"`
 	ID    uint64 `json:"id"`              // the newest incarnation that has ended
@@ -138,8 +138,10 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	return next.run()
 }
 
-// complete returns the statuses for the next heartbeat, and sets their Age fields. A group keeps its previous status if
-// it has no new one, or if Identity.replaces rejects the new one.
+// complete returns the statuses for the next heartbeat, and sets their Age fields. A group keeps its status from the
+// previous heartbeat in two cases:
+//   - The groups argument has no status for it.
+//   - The group has split, and the heartbeat does not list the child yet (see Identity.replaces).
 func (w *HeartbeatWriter) complete(groups []GroupStatus, askedAt, now time.Time) []GroupStatus {
 	all := make([]GroupStatus, max(len(groups), len(w.present.Groups)))
 	copy(all, groups)

@@ -24,13 +24,13 @@ type Identity struct {
 	Groups int    `json:"groups"`
 	Slots  int    `json:"slots"`
 
-	// Incarnation is the lower bound for the incarnations of streams that are created in this epoch. A restore sets it,
-	// so it is 0 in a store that was never restored.
+	// Incarnation is a lower bound for incarnation numbers: no stream that is created in this store epoch gets a lower
+	// one. Only a restore sets the field, so it is 0 in a store that was never restored.
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Parent is the store that this one was restored or recovered from, if any.
 	Parent string `json:"parent,omitempty"`
-	// Compress allows nodes that run with --cold-compress auto to compress cold objects. It is false only if release
-	// 0.2 created the identity, because that release cannot read compressed objects.
+	// Compress decides whether nodes that run with --cold-compress auto compress cold objects. It is true unless
+	// release 0.2 created the identity. That release cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
 	// Copy is true for a store that only holds backups copied from another store. A cluster may be restored from such a
 	// store, but must not otherwise use it. That includes the cluster that wrote the backups: its state may no longer
@@ -148,8 +148,8 @@ func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 	return slot.Share{}
 }
 
-// Owner returns the group that owns a slot according to the heartbeat. It skips groups for which the heartbeat has no
-// status. ok is false if none of the other groups has the slot.
+// Owner returns the group that owns a slot according to the heartbeat. It considers only the groups for which the
+// heartbeat has a status. ok is false if none of those has the slot.
 func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	for i, g := range slices.Backward(h.Groups) {
 		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {
@@ -164,12 +164,13 @@ func (h *Heartbeat) Lists(group uint32) bool {
 	return int(group) < len(h.Groups) && h.Groups[group].Term != 0
 }
 
-// replaces reports whether a group's status in the heartbeat may be updated. The arguments are the group's new status
-// (next), its previous status (before), and the statuses of all higher-numbered groups (later). Those groups include
-// any children, because a child always has a higher number than its parent.
+// replaces reports whether a group's new status (next) may replace its previous status (before) in the heartbeat.
 //
-// The update must wait if a split has moved slots to a child that the heartbeat does not list yet. Otherwise no group
-// in the heartbeat would have those slots, and readers could not find their streams.
+// It returns false if the group has lost slots in a split, and the heartbeat does not list the child that has them yet.
+// With the new status, no group in the heartbeat would have those slots, and readers could not find their streams.
+//
+// To find the child, replaces searches its last argument, which holds the statuses of all higher-numbered groups. A
+// child always has a higher number than its parent.
 func (id *Identity) replaces(group uint32, next, before *GroupStatus, later []GroupStatus) bool {
 	now, had := id.ShareOf(group, next.Share), id.ShareOf(group, before.Share)
 	if before.Term == 0 || now == had {

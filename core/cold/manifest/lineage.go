@@ -5,8 +5,10 @@ import (
 	"slices"
 )
 
-// Span is the part of a group's log that one leadership wrote. Two copies of a data directory that diverge can reach
-// the same terms and log indexes, but their new spans have different IDs.
+// Span is the part of a group's log that one leadership wrote.
+//
+// A span has a random ID, because terms and log indexes cannot reveal a divergence. Two nodes that run on copies of one
+// data directory can write different commands at the same term and index. The IDs of their spans still differ.
 type Span struct {
 	Term  uint64 `json:"term"`
 	ID    string `json:"id"`    // random; empty for the part of the log before the first recorded leadership
@@ -27,10 +29,11 @@ type Lineage []Span
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned is how many spans Extend keeps after each pinned span, although they are not pinned themselves. The
-	// lineage must keep the span of the leader that last claimed the root. That leader pins its span after the claim,
-	// but may stop in between. Keeping a few more spans covers this case, because the unpinned span closely follows the
-	// pinned span of an earlier leader.
+	// afterPinned is how many of the spans that follow each pinned span Extend keeps as well.
+	//
+	// The lineage must keep the span of the leader that last claimed the root. But a leader may stop after it has
+	// claimed the root and before it has pinned its span. That span then closely follows the pinned span of an earlier
+	// leader, so keeping the next few spans preserves it.
 	afterPinned = 3
 )
 
@@ -82,9 +85,9 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns the lineage with its Pinned flags updated (see Span.Pinned). Call it after the leader of the given term
-// has claimed the root. It pins the span of that term. It unpins the span whose ID is replacedID, which belongs to the
-// leader that wrote the previous root.
+// Pin returns a copy of l that records who last wrote the group's root, so that Extend keeps that leader's span (see
+// Span.Pinned). Call it after the leader of the given term has claimed the root. Pin pins this leader's span. It unpins
+// the span of the leader that wrote the previous root; replacedID is the ID of that span.
 //
 // Other pinned spans stay pinned. Their leaders may have written the group's root in an object store that the cluster
 // used earlier. If the cluster switches back to that store, CheckRoot needs the span to accept the root there.
@@ -102,11 +105,12 @@ func (l Lineage) includes(other Lineage) bool {
 	return slices.ContainsFunc(l, func(s Span) bool { return s.ID == head.ID && s.Last >= head.Last })
 }
 
-// includesUnrecorded reports whether l includes all commands of the checkpoint in r. It is for roots without a lineage,
-// which leaders on an older release wrote.
+// includesUnrecorded reports whether l includes all commands of the checkpoint in r. It is for a root that has no
+// lineage, because the leader that wrote it ran an older release.
 //
-// Such a leader added no span of its own, so its commands extended the previous leader's span. That is the last span
-// with a term lower than the root's. So l includes the checkpoint if that span reaches the root's log index.
+// Such a leader does not add a span to the group's lineage, so its commands count as part of the previous leader's
+// span. includesUnrecorded therefore finds the last span whose term is lower than the root's, and checks that this span
+// reaches the root's log index.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
@@ -129,9 +133,9 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed checks that l includes all commands that the heartbeat reports for a group. According to the
-// heartbeat, the leader of the given term had applied the log up to the given index. If the span of that term ends
-// before this index, the error wraps ErrBehind.
+// CheckConfirmed checks that l includes all commands that the heartbeat reports for a group. The arguments term and
+// index come from the heartbeat: the leader of that term had applied the log up to that index. If l has a span for that
+// term, and the span ends at a lower index, commands were lost. The error then wraps ErrBehind.
 //
 // Call it only after CheckRoot has passed, which shows that l has not diverged from the object store. CheckConfirmed
 // cannot detect a divergence: it finds the span by its term, and two diverged copies of a cluster can use the same

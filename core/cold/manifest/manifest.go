@@ -33,19 +33,21 @@ import (
 var (
 	// ErrForeign says that an object store belongs to another cluster.
 	ErrForeign = errors.New("the S3 bucket or directory belongs to another store")
-	// ErrFenced says that a later leader or a restored cluster has taken over.
+	// ErrFenced means that this node may no longer write a document of the manifest. A leader of a later term has
+	// written it, or a restored cluster has taken over the store.
 	ErrFenced = errors.New("a later leader has taken over the manifest")
-	// ErrBehind says that the store has a later state than this node, or a diverged history.
+	// ErrBehind means that the object store shows commands that this node lacks. Either the node's state is older than
+	// the store's, or the two have diverged.
 	ErrBehind = errors.New("the object store is ahead of this node")
 	// ErrDamaged says that a document or table does not hold what was written.
 	ErrDamaged = errors.New("the manifest is damaged")
 	// ErrNoBackup says that no complete backup has the given name.
 	ErrNoBackup = errors.New("there is no such backup")
-	// ErrBackupExists says that a name is taken.
+	// ErrBackupExists means that a backup with the given name already exists.
 	ErrBackupExists = errors.New("there is a backup of this name")
 	// ErrBackupName says that a backup name is invalid.
 	ErrBackupName = errors.New("a backup's name has up to 64 letters, digits, - and _")
-	// ErrNone says that a store has no manifest.
+	// ErrNone means that an operation needs a manifest, but the configured kind of object store has none.
 	ErrNone = errors.New("the store of cold objects has no manifest: it needs --cold s3://BUCKET/PREFIX, or dir:PATH on a standalone node")
 	// ErrNoEntry says that a group's tables have no stream of this name.
 	ErrNoEntry = errors.New("no such stream in the manifest")
@@ -68,7 +70,8 @@ func IsBackupKey(key string) bool {
 	return ok
 }
 
-// ParseBackupKey returns the backup and the group of a part's key. ok is false for any other key.
+// ParseBackupKey parses the object key of a backup part, and returns which backup and which group the part belongs to.
+// ok is false for any other key.
 func ParseBackupKey(key string) (id BackupID, group uint32, ok bool) {
 	names := strings.Split(key, "/")
 	if len(names) != 4 {
@@ -84,8 +87,8 @@ var ErrOverlap = errors.New("one store is in the directory private/ of another, 
 
 // CheckOverlap returns ErrOverlap if a second store was created in this store's subdirectory private/.
 //
-// That subdirectory is where this store keeps the objects that hold metadata entries. Their keys have the same form as
-// those of the second store's cold objects. IsStoreKey could therefore not tell which store an object belongs to.
+// This store uses private/ for its objects with metadata entries. Below that prefix, their keys look like those of
+// ordinary cold objects. So a key there could belong to either store, and IsStoreKey could not tell which.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {

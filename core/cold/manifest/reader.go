@@ -24,14 +24,14 @@ type Reader struct {
 	known map[uint32]*known
 }
 
-// known holds the newest root of a group that a Reader has seen, initially nil.
+// known is a Reader's cache of one group's root. Its root field is nil until the first fetch has succeeded.
 type known struct {
 	root    atomic.Pointer[Root]
 	loading chan struct{} // semaphore, held while the root is fetched
 }
 
-// NewReader returns a Reader that fetches roots from the first store and tables from the second. The second may be a
-// cache.
+// NewReader returns a Reader for the object store that has the given identity. It reads the groups' roots through the
+// roots argument, and their tables through the objects argument. Only the latter may be a cache.
 func NewReader(roots objstore.Conditional, objects objstore.Store, store Identity) *Reader {
 	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, known: make(map[uint32]*known)}
 }
@@ -199,7 +199,7 @@ func first(cursors []*cursor) (found *cursor) {
 	return found
 }
 
-// pass advances every cursor that is at the given name.
+// pass moves the cursors past the given stream name: each cursor that is at this name goes to its next entry.
 func pass(ctx context.Context, cursors []*cursor, name string) error {
 	for _, c := range cursors {
 		if !c.done && c.name == name {

@@ -38,12 +38,12 @@ type Root struct {
 	// index than the checkpoint (Applied). A Writer fills it in. Older releases that do not know this field ignore it,
 	// and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
-	// Stopped marks the final checkpoint of a leader that stopped cleanly and knew of no successor. The next leader
-	// clears it when it claims the root.
+	// Stopped is true if a leader wrote this root during a clean shutdown, and knew of no newer leader. The group's
+	// next leader clears the field when it claims the root.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier is set between a restore and the group's first checkpoint after it. The restore claims the root for a new
-	// store epoch, which overwrites the root's epoch, term, log index and lineage. The root still describes the old
-	// checkpoint, so Earlier keeps the old values of those fields.
+	// Earlier holds the epoch, term, log index and lineage of a checkpoint from before a restore. A restore claims the
+	// root for a new store epoch. That overwrites those four fields, although the root's tables are still those of the
+	// old checkpoint. Earlier is set from then until the group writes its next checkpoint.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
@@ -138,8 +138,8 @@ type Writer struct {
 	replaced string
 }
 
-// NewWriter returns a writer of a group's root in the object store of a cluster. It must Claim the
-// root before it writes.
+// NewWriter returns a Writer for a group's root, in the object store that has the given identity. Call Writer.Claim
+// before the first Write.
 func NewWriter(b objstore.Conditional, store Identity, group uint32) *Writer {
 	return &Writer{objects: b, store: store, group: group, stopped: errors.New("the root was not claimed")}
 }
@@ -153,9 +153,11 @@ func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	return w
 }
 
-// Replaced returns the ID of the leadership that wrote the root which Claim has overwritten. It returns "" if that root
-// had no lineage. A lineage keeps that leadership pinned in order to recognize its root. The root is now gone, so the
-// caller passes the ID to Lineage.Pin to unpin it.
+// Replaced identifies the leader that wrote the previous root, which Claim has overwritten. It returns the ID of that
+// leader's span in the lineage, or "" if the previous root had no lineage.
+//
+// The span was pinned so that Lineage.CheckRoot would accept the previous root. That is no longer needed, so the caller
+// passes the ID to Lineage.Pin, which unpins the span.
 func (w *Writer) Replaced() string { return w.replaced }
 
 // Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.
@@ -192,7 +194,8 @@ func (w *Writer) Write(ctx context.Context, r Root) error {
 	return err
 }
 
-// replace replaces the stored root with the result of the given function, which it calls again after each conflict.
+// replace writes a new root with a conditional write, and retries after conflicts. It calls the content function before
+// each attempt, to get the root to write.
 func (w *Writer) replace(ctx context.Context, content func() Root) error {
 	var r Root
 	next := replacement{

@@ -39,7 +39,7 @@ func (t *Table) Place(object, offset uint64) {
 	}
 }
 
-// Size returns the bytes of all blocks.
+// Size returns the total size of the table's blocks, in bytes.
 func (t *Table) Size() (size uint64) {
 	for _, b := range t.Blocks {
 		size += uint64(b.Length)
@@ -155,7 +155,7 @@ func (w *TableWriter) Add(name string, entry []byte) {
 	w.open = len(*block) < BlockSize
 }
 
-// Size returns the bytes of the blocks that Finish would return.
+// Size returns the total size, in bytes, of the blocks that Finish would return now.
 func (w *TableWriter) Size() uint64 { return w.size }
 
 // Finish returns the blocks that were written since the last call, and their total size. The result t lists those
@@ -179,8 +179,8 @@ func separator(prevName, name string) string {
 	return name[:n]
 }
 
-// appendEntry writes the length of the name, the name, the length of the entry plus one
-// (0 for a tombstone), and the entry.
+// appendEntry appends a stream's name and entry to b, each preceded by its length as a uvarint. The entry's length is
+// stored plus one, so that 0 can mark a tombstone (a nil entry).
 func appendEntry(b []byte, name string, entry []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(name)))
 	b = append(b, name...)
@@ -236,8 +236,9 @@ func (e *entries) next() bool {
 	return e.err == nil
 }
 
-// take consumes a length-prefixed byte string. The stored prefix is the string's length plus the given bias. Pass 0 for
-// a name. Pass 1 for a stream entry, where the prefix 0 is reserved for a tombstone.
+// take decodes the next byte string in e.rest, and advances past it. The string is preceded by a varint, whose value is
+// the string's length plus bias. For a name, bias is 0. For a stream entry it is 1, because the varint 0 marks a
+// tombstone there.
 func (e *entries) take(bias uint64) []byte {
 	length, n := binary.Uvarint(e.rest)
 	if n <= 0 || length < bias || length-bias > uint64(len(e.rest)-n) {

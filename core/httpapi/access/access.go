@@ -51,21 +51,24 @@ const (
 	// once against the client's limits.
 	Scope Operation = "scope"
 
-	// Follow is a request to follow a list of streams on one SSE connection; its name is "bucket/". Follow alone gives
-	// access to no stream: each stream in the list is authorized by its own Allow call (see Further). A request without
-	// a credential is allowed, but one with an invalid credential is refused.
+	// Follow is a request to follow a list of streams on one SSE connection. The name passed to Allow is "bucket/".
+	//
+	// This operation gives access to no stream: each stream in the list is authorized by its own Allow call (see
+	// Further). So Follow is allowed even without a credential. An invalid credential is still refused.
 	Follow Operation = "follow"
 
 	// Administer is any request to the admin port. The name passed to Allow is the URL's path.
 	Administer Operation = "administer"
 )
 
-// Policy decides about requests. Methods may be called concurrently.
+// Policy decides whether to allow or refuse each request. Its methods may be called concurrently.
 type Policy interface {
 	// Allow decides whether the client that sent r may perform op on the named resource. Streams and patterns are named
-	// "bucket/path". Allow must use only r's headers and query, and not its addresses, which change when a node proxies
-	// the request. It must not read the body, keep r, or block, because it runs for every request. The errors are those
-	// of this package.
+	// "bucket/path". Any error is, or wraps, one of the errors of this package.
+	//
+	// Allow must identify the client by r's headers and query only. Network addresses are of no use, because they
+	// change when a node proxies the request. Allow runs for every request, so it must not read the body, keep r, or
+	// block.
 	//
 	// The decision is valid until the request ends, even if permissions change meanwhile. The exception is a read,
 	// which the policy may revoke while it runs (see Grant.Watch).
@@ -74,11 +77,12 @@ type Policy interface {
 
 type furtherKey struct{}
 
-// Further returns a copy of r that is marked as already allowed once. A handler that calls Policy.Allow repeatedly for
-// one request passes the copy in each call after the first. These calls do not count against the client's limits.
+// Further returns a copy of r with a mark that says that the policy has already allowed this request once. It is for a
+// handler that keeps calling Policy.Allow while it serves one request. The handler passes the copy in each call after
+// the first, so that these calls do not count against the client's limits.
 //
-// The policy need not set Grant.Watch for them. The handler notices a revocation anyway, because it calls Allow again
-// before it sends more data.
+// The policy need not set Grant.Watch in the grants for these calls. The handler notices a revocation anyway, because
+// it calls Allow again before it sends more data.
 func Further(r *http.Request) *http.Request {
 	return r.WithContext(context.WithValue(r.Context(), furtherKey{}, true))
 }
@@ -111,23 +115,27 @@ type Grant struct {
 	// and must not be modified.
 	Subscriptions []string
 
-	// Watch lets a long read learn that its permission has been revoked. The reader passes a callback that ends the
-	// read, and calls stop when the read is over. If live is true, the expiry of the credential (Grant.Until) also
-	// counts as a revocation. Watch is nil if the permission cannot be revoked.
+	// Watch lets the handler of a long read learn that its permission has been revoked. The handler passes a callback
+	// that ends the read, and calls stop when the read is over. If the argument named "live" is true, the expiry of the
+	// credential (Grant.Until) also counts as a revocation. Watch is nil if the permission cannot be revoked.
 	//
 	// The policy first runs the callback a few seconds after the revocation, and then about once a second until stop is
 	// called. The calls do not overlap and must not block. No call is running once stop has returned.
 	Watch func(live bool, revoked func()) (stop func())
 
-	// Follow tells the policy how many streams the request now follows on its SSE connection. The client has a limit on
-	// followed streams, and these count against it until Done is called. If the new number would exceed the limit,
-	// Follow keeps the old number and returns an error that wraps a *Throttled. The field is nil if there is no limit.
+	// The handler calls Follow to tell the policy how many streams the request now follows on its SSE connection. Until
+	// Done is called, they count against the client's limit on followed streams. If the new number would exceed that
+	// limit, Follow keeps the old number and returns an error that wraps a *Throttled.
+	//
+	// Follow may be nil, which means that there is no limit.
 	Follow func(streams int) error
 
-	// Notify registers a callback that tells a request to check its permissions again. It is for requests that follow a
-	// list of streams. When the client's permission to read any of these streams may have changed, the policy runs the
-	// callback within a few seconds. The calls do not overlap and must not block. No call is running once stop has
-	// returned. Notify is nil if the permissions cannot change.
+	// Notify is for a request that follows a list of streams. The handler passes a callback, and checks its permissions
+	// again whenever the callback runs. The policy runs it within a few seconds after the client's permission to read
+	// any of these streams may have changed.
+	//
+	// The calls do not overlap and must not block. No call is running once stop has returned. Notify is nil if the
+	// permissions cannot change.
 	Notify func(changed func()) (stop func())
 }
 
@@ -179,10 +187,11 @@ func cutToken(query string) (before, after string, found bool) {
 
 // Errors that a Policy returns.
 var (
-	// ErrDenied is status 403: the client may see the stream, but may not do this.
+	// ErrDenied results in status 403: the client may know that the stream exists, but may not perform this operation.
 	ErrDenied = errors.New("not allowed")
 
-	// ErrHidden is status 404. The response is that of a stream that does not exist.
+	// ErrHidden results in status 404: the client may not know whether the stream exists. So it gets the same response
+	// as for a missing stream.
 	ErrHidden = errors.New("hidden")
 
 	// ErrUnauthenticated is status 401. Policies return an *Unauthenticated.
@@ -204,7 +213,7 @@ func (u *Unauthenticated) Error() string { return fmt.Sprintf("%v: %s", ErrUnaut
 // Unwrap returns ErrUnauthenticated.
 func (*Unauthenticated) Unwrap() error { return ErrUnauthenticated }
 
-// Throttled is the refusal of a request beyond a limit of its client.
+// Throttled is the error for a request that is refused because its client has reached a limit, such as a request rate.
 type Throttled struct {
 	After time.Duration // when a request can succeed again
 }
@@ -234,5 +243,5 @@ func Explain(header http.Header, err error) {
 // The text of an error that wraps it is for the client.
 var ErrUnverifiable = errors.New("the token cannot be verified now")
 
-// retryUnverifiable is the Retry-After of ErrUnverifiable, in seconds.
+// retryUnverifiable is the value of the Retry-After header, in seconds, in a response to ErrUnverifiable.
 const retryUnverifiable = "5"

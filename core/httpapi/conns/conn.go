@@ -32,10 +32,9 @@ type Conn struct {
 	lingering atomic.Bool
 }
 
-// usedBonus is the advantage that a connection gets for having served a request. The listener evicts the connection
-// that has been idle for longest. After a request, MarkIdle adds usedBonus to the time at which the connection became
-// idle, so that it appears to have been idle for less time. Connections that never sent a request are therefore evicted
-// first.
+// usedBonus makes a connection that has served a request look less idle than it is. The listener evicts the connection
+// that has been idle for longest. After a request, MarkIdle records the start of the idle time as usedBonus later than
+// it really was. So the listener prefers to evict connections that have never sent a request.
 const usedBonus = 10 * time.Second
 
 // MarkIdle records that the server is waiting for the connection's next request. From now on, the listener may close

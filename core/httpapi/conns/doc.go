@@ -5,12 +5,14 @@
 // request are closed first, and those with a very recent request are kept. If none is idle, the new client gets a
 // complete error response. A lack of file descriptors or other resources delays Accept, but does not make it fail.
 //
-// Options.Spare selects another policy, which shares the limit fairly among clients: the client with the most
-// connections gives one up for a new client. The listener learns who a new client is only from a request, so it accepts
-// a few "spare" connections above the limit. When a request identifies the client (Conn.Charge), the spare connection
-// needs a place within the limit. It swaps places with a connection whose client is still unknown, or it replaces a
-// connection of a client that has many. If neither is possible, the request is refused. A connection with an unknown
-// client is closed only if there is no room for another spare one.
+// Options.Spare selects another policy, which shares the limit fairly among clients. The listener learns who the client
+// of a new connection is only from its first request. So it accepts a few connections above the limit, which are called
+// spare. When a request identifies the client (Conn.Charge), the spare connection must move within the limit:
+//   - It swaps places with a connection whose client is still unknown, which becomes spare instead.
+//   - Or it replaces a connection of a client that has many, and that connection is closed.
+//   - If neither is possible, the request is refused.
+//
+// Under this policy, a connection with an unknown client is closed only if there is no room for another spare one.
 //
 // The kernel buffers up to maxUnsent bytes for a client that does not read.
 //

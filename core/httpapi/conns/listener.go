@@ -17,8 +17,8 @@ import (
 
 // Options configure a Listener.
 type Options struct {
-	// Max returns the highest number of open connections; nil means no limit. It is called
-	// for each new connection, and its result may change.
+	// Max returns the limit on open connections. It is called for each new connection, so the limit may change over
+	// time. If Max is nil, there is no limit.
 	Max func() int
 
 	// KeepUsed is how long a connection is protected from eviction after it has served a request. During that time its
@@ -29,7 +29,7 @@ type Options struct {
 	Refusal []byte
 
 	// Spare makes the listener accept up to MaxRefused connections above the limit, instead of sending Refusal. The
-	// HTTP server must then call Conn.Charge for each request, which decides whether such a connection may stay.
+	// HTTP server must then call Conn.Charge for each request. Charge decides whether such a connection may stay.
 	Spare bool
 
 	Log *slog.Logger // nil discards
@@ -96,7 +96,8 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// admit registers a connection, or refuses it and returns nil.
+// admit registers a new connection, and returns the connection for Accept to return. If there is no room for the
+// connection, admit refuses it and returns nil.
 func (l *Listener) admit(conn net.Conn) net.Conn {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {
@@ -170,11 +171,12 @@ func (l *Listener) Stats() Stats {
 	return s
 }
 
-// searchLimit is the most connections that one search for a connection to evict examines. If more are open, the search
-// may miss the one that has been idle for longest.
+// searchLimit is how many connections the listener examines at most when it looks for one to evict. If more are open,
+// it may miss the one that has been idle for longest.
 const searchLimit = 256
 
-// evictTries limits the retries when the chosen connection becomes active before it can be closed.
+// evictTries is how many connections Listener.evict tries to close before it gives up. A try fails if the idle
+// connection receives a request just before it would be closed.
 const evictTries = 16
 
 // evict closes the connection that has been idle for longest. It reports whether there
@@ -214,15 +216,14 @@ func (l *Listener) longestIdle() (found *Conn) {
 // as spare connections. A listener needs that many file descriptors in addition to Options.Max.
 const MaxRefused = 32
 
-// refusalWait is how long the listener waits for the request on a connection that it refuses. After it has sent the
-// refusal, the listener waits up to the same time again, so that the client can read it.
+// refusalWait limits each of the two waits on a connection that the listener refuses. The listener first waits for the
+// request. After sending the refusal, it waits again, so that the client can read the response.
 const refusalWait = time.Second
 
-// refuse sends Options.Refusal to the client and closes the connection. It does both in the background.
+// refuse starts a goroutine that sends Options.Refusal to the client and then closes the connection.
 //
-// A refused connection stays open for a while, to wait for its request (see sendRefusal). At most MaxRefused may be
-// open at a time, so refuse first closes the oldest. That one has waited longest, so its request is the least likely to
-// be still on its way.
+// That goroutine first waits for the request (see sendRefusal), so refused connections stay open for a while. To keep
+// at most MaxRefused of them open, refuse closes the oldest. That one has had the most time to send its request.
 func (l *Listener) refuse(c *net.TCPConn) {
 	oldest := &l.refused[l.countRefusal()%MaxRefused]
 	if *oldest != nil {

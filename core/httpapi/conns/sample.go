@@ -47,13 +47,12 @@ func (l *Listener) takeSample() *sample {
 	return s
 }
 
-// expendable returns the idle connections that may be closed, in the order in which to close them. A connection
-// qualifies if it has been idle for at least 10 s (the constant usedBonus).
+// expendable returns the idle connections that may be closed, in the order in which to close them. Any connection
+// qualifies once it has been idle for 10 s (the constant usedBonus).
 //
-// A connection of a client with many connections qualifies sooner, once it has been idle for s.keepUsed. A client has
-// many if both of these hold:
-//   - it has more connections than the floor argument;
-//   - it has at least half as many as the client that has the most.
+// A connection qualifies sooner, after s.keepUsed, if its client has many connections. That means both of these:
+//   - the client's number of connections is greater than floor;
+//   - it is also at least half of the highest number that any client has.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -72,9 +71,11 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 	return order
 }
 
-// ofLargestUser picks a connection to close, to make room for the client named other. The connection belongs to the
-// client that has the most connections, and is preferably idle. That client must have at least two connections more
-// than other, or ofLargestUser returns nil. With a smaller difference, the exchange would not make the two more equal.
+// ofLargestUser picks a connection to close, so that the client named in the argument can have one more. It picks from
+// the client that has the most connections, and prefers an idle connection.
+//
+// It returns nil unless that client has at least two connections more than the named one. With a difference of one, the
+// two clients would only trade their counts, which is no fairer.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -88,14 +89,15 @@ func (s *sample) ofLargestUser(other string) *Conn {
 	return first
 }
 
-// evictionOrder returns the connections that may be closed to make room for a new one, in this order:
-//   - connections that were refused, or that the listener is already closing;
+// evictionOrder returns the connections that may be closed to make room for a new one, in the order in which to close
+// them. Call a connection "waiting" if it is above the limit (spares), or is idle and has no known client
+// (s.unidentified). The order is:
+//   - waiting connections that were refused, or that the listener is already closing;
 //   - the idle connections of known clients that s.expendable selects;
-//   - waiting connections: the other ones that are above the limit (spares) or have no known client (s.unidentified).
-//     The remote address with the most waiting connections loses its connections first, starting with the oldest.
+//   - the remaining waiting connections. Those of the remote address that has the most come first, oldest first.
 //
-// A recently used connection is expendable only if its client's connections outnumber all waiting connections. So a
-// flood of new connections mostly evicts its own connections, and takes only idle ones from other clients.
+// In the second group, a recently used connection is included only if its client has more connections than there are in
+// the third group. So a flood of new connections mostly evicts its own, and takes only idle ones from other clients.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

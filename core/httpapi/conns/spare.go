@@ -2,10 +2,11 @@ package conns
 
 import "slices"
 
-// admitSpare accepts a connection even if the limit is reached. The listener cannot yet decide whether the connection
-// deserves a place, because its client is unknown until it sends a request. A connection above the limit is called
-// spare, and is kept in l.spares. admitSpare closes another connection only if l.spares is full, or if the limit was
-// lowered.
+// admitSpare accepts a connection even if the limit is reached. Whether the connection may stay depends on its client,
+// which is unknown until the first request. Until then a connection above the limit is called spare, and is kept in
+// l.spares.
+//
+// admitSpare closes another connection only if l.spares is full, or if the limit was lowered.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {
@@ -55,8 +56,8 @@ func (l *Listener) evictForSpare() {
 	}
 }
 
-// evictExpendable closes one idle connection, and reports whether it found one to close. The connection must have been
-// idle for a long time, or belong to a client with many connections (see sample.expendable).
+// evictExpendable closes one of the idle connections that sample.expendable selects, and reports whether it closed one.
+// These are connections that have been idle for at least 10 s, or whose client has many connections.
 func (l *Listener) evictExpendable() bool {
 	l.mu.Lock()
 	s := l.takeSample()
@@ -70,11 +71,13 @@ func (l *Listener) evictExpendable() bool {
 	return false
 }
 
-// promote moves c from above the limit (l.spares) to within it (l.conns), and reports whether it succeeded. client is
-// the client that c belongs to. If l.conns is full, c takes the place of the first of these that exists:
-//   - a connection whose client is unknown;
+// promote moves c from the connections above the limit (l.spares) to those within it (l.conns), and reports whether it
+// succeeded. The client argument is the client that c belongs to.
+//
+// If l.conns is full, c must take the place of another connection. The candidates are, in order of preference:
+//   - an idle connection whose client is unknown;
 //   - an idle connection that sample.expendable selects;
-//   - a connection whose client has at least two connections more than c's client.
+//   - a connection of the client with the most connections, if it has at least two more than c's client.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true
@@ -91,12 +94,12 @@ func (l *Listener) promote(c *Conn, client string) bool {
 }
 
 // takeSlot moves c from the connections above the limit (l.spares) to those within it (l.conns), and reports whether it
-// succeeded. If l.conns is full, c swaps places with another connection, so that no additional file descriptor is
-// needed.
+// succeeded. The client argument is the client that c belongs to.
 //
-// takeSlot prefers to swap with a connection whose client is still unknown, which then stays open in l.spares. If there
-// is none and displace is true, it asks sample.ofLargestUser for a connection whose client has the most connections. It
-// swaps with that connection and closes it.
+// If l.conns is full, c swaps places with a connection in it, so that no additional file descriptor is needed:
+//   - The first choice is an idle connection whose client is still unknown. That connection stays open, in l.spares.
+//   - If there is none and displace is true, sample.ofLargestUser may pick a connection of the client that has the
+//     most. That connection is closed.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()

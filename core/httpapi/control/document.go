@@ -112,7 +112,8 @@ type listDocument struct {
 	More          bool      `json:"has_more"`
 }
 
-// summary is a subscription in a list. It has only the origin of a webhook, because the rest of the URL often is a secret.
+// summary is one item in the list of subscriptions. Of a webhook's URL it shows only the origin (scheme, host and
+// port), because the rest of the URL often contains a secret.
 type summary struct {
 	ID            string           `json:"id"`
 	Type          wake.Kind        `json:"type"`

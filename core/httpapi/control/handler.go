@@ -27,7 +27,7 @@ import (
 	"ursula/core/subscription/webhook"
 )
 
-// Subscriptions carries out the requests. *subscription.Manager documents the methods.
+// Subscriptions performs the operations of the subscription API. See *subscription.Manager for what each method does.
 type Subscriptions interface {
 	Keys(ctx context.Context) (jose.JSONWebKeySet, error)
 
@@ -60,9 +60,9 @@ type Options struct {
 	// TLS says that clients connect by HTTPS.
 	TLS bool
 
-	// Proxied says that this handler gets its requests from other nodes, which forward them. The Host header can then
-	// be trusted, because the forwarding node sets it to the address at which the client reached that node (see
-	// Arrival).
+	// Proxied says that this handler gets only requests that other nodes forward. The Host header can then be trusted,
+	// because it does not come from the client. The forwarding node sets it to its own address, as the client reached
+	// it (see Arrival).
 	Proxied bool
 
 	Log *slog.Logger // of the server's own failures; nil discards
@@ -162,9 +162,11 @@ func (h *handler) base(r *http.Request) string {
 	return scheme + host + Root
 }
 
-// Arrival returns the "host:port" at which a client reached this server, for use in callback URLs. That is the local
-// address of the request's connection, because a client could forge the Host header. Arrival accepts only one value of
-// that header, which names the same address: "localhost" with the connection's port, on the loopback interface.
+// Arrival returns the "host:port" at which a client reached this server, for use in callback URLs. It uses the local
+// address of the request's connection, and not the Host header, which a client could forge.
+//
+// There is one exception. If the local address is a loopback address, and Host is "localhost" with the same port,
+// Arrival returns Host. That is safe, because both name the same address.
 func Arrival(r *http.Request) string {
 	address, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	if address == nil {

@@ -51,11 +51,11 @@ func NewHop(leader func(home string) (node string, here bool),
 	}}
 }
 
-// Or returns a handler that forwards a request about a subscription to the node that leads the subscription's group.
-// The argument is the local handler, which serves the request instead in any of these cases:
+// Or returns a handler that forwards a request about a subscription to the node that leads the subscription's group. It
+// passes the request to the local handler (here) instead in any of these cases:
 //   - the request is not about a single subscription;
 //   - this node is the leader;
-//   - no leader is known. Any write that the request makes then waits for a leader.
+//   - no leader is known. If the local handler has to write to the group, it then waits for a leader.
 func (h *Hop) Or(here http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rest, about := strings.CutPrefix(r.URL.Path, Root+"/subscriptions/")

@@ -13,8 +13,9 @@ import (
 	"ursula/core/subscription"
 )
 
-// Limits of a report, which is the body of a worker's callback, ack or release request. A report is decoded before its
-// token is verified, so anybody can send one. These limits bound the memory that the decoding needs.
+// Limits on the body of a callback, ack or release request from a subscription's worker. This package calls such a body
+// a report. Its token is verified only after it is decoded, so anybody can make the server decode one. These limits
+// bound the memory that the decoding needs.
 const (
 	maxAcks     = 20_000                  // twice the most streams that one wake lists
 	maxAckBytes = 2 * stream.MaxNameBytes // of an ack's decoded path and offset
@@ -40,8 +41,8 @@ func readReport(r *http.Request) (subscription.Report, error) {
 	return d.report, err
 }
 
-// reportDecoder decodes the JSON body of a worker's request. It decodes the acknowledged offsets one at a time, so that
-// it never holds a copy of the whole body.
+// reportDecoder decodes the JSON body of a request from a subscription's worker. It decodes the items of the "acks"
+// array one at a time, so that the JSON decoder never has to buffer the whole body.
 type reportDecoder struct {
 	text   io.LimitedReader // its limit is renewed after each ack
 	json   *json.Decoder

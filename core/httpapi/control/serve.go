@@ -96,8 +96,8 @@ func (h *handler) addStreams(w http.ResponseWriter, r *http.Request) error {
 	return noContent(w, h.subscriptions.AddStreams(r.Context(), r.PathValue("id"), body.Streams))
 }
 
-// removeStream serves DELETE subscriptions/{id}/streams/{path}. The path is
-// percent-decoded once, by the router, so its slashes may be encoded or not.
+// removeStream serves DELETE subscriptions/{id}/streams/{path}. The router percent-decodes {path} once, so a client may
+// write the slashes in it either as "/" or as "%2F".
 func (h *handler) removeStream(w http.ResponseWriter, r *http.Request) error {
 	return noContent(w, h.subscriptions.RemoveStream(r.Context(), r.PathValue("id"), r.PathValue("path")))
 }

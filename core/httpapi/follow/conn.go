@@ -75,8 +75,8 @@ func (c *conn) buffer(n int) []byte {
 	return c.out
 }
 
-// begin appends the start of an event with about n bytes of data to the unsent events, and returns the buffer. The
-// caller appends the data and passes the result to conn.finish.
+// begin starts an SSE event in the buffer of unsent events, and returns that buffer. The caller appends the event's
+// data, about n bytes, and passes the result to conn.finish.
 func (c *conn) begin(event string, n int) []byte {
 	return append(append(append(c.buffer(n), "event: "...), event...), "\ndata:"...)
 }
@@ -102,8 +102,8 @@ func (c *conn) flush() {
 	c.out, c.silent = nil, false
 }
 
-// appendJSON appends a value to dst as one line of JSON. It is only for this package's types, whose encoding cannot
-// fail.
+// appendJSON appends the JSON encoding of value to dst. The encoding contains no newline. Use appendJSON only for
+// values whose encoding cannot fail, such as strings and this package's types.
 func appendJSON(dst []byte, value any) []byte {
 	text, _ := json.Marshal(value) // strings, numbers and booleans never fail
 	return append(dst, text...)

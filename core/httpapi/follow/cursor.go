@@ -54,12 +54,13 @@ func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
 
-// isContiguous reports whether a change has exactly the bytes that follow the client's offset.
+// isContiguous reports whether the data of the change e can be sent to the client as it is, without a read. The change
+// must carry all its data and begin at the client's offset, and no read of the stream may be queued or running.
 func (c *cursor) isContiguous(e *stream.Event) bool {
 	return c.phase == idle && e.ID == c.present && e.From == c.From.Position && !e.Gone && uint64(len(e.Data)) == e.To-e.From
 }
 
-// part is the content of one SSE data event about one stream.
+// part is what one SSE data event carries: some bytes of one stream, and that stream's status.
 type part struct {
 	data             []byte
 	contentType      string // only in the stream's first event
@@ -103,7 +104,7 @@ func (c *cursor) takePage(page *store.Page, data []byte) part {
 	return p
 }
 
-// eventOverhead is about the size of a data event without the stream's name and bytes.
+// eventOverhead estimates the bytes of an SSE data event, not counting the stream's name and data.
 const eventOverhead = 160
 
 // send adds an SSE data event with p to the connection's buffer. The cursor must already have been advanced past p.

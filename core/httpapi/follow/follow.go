@@ -8,8 +8,9 @@
 // Invariants:
 //   - a List sends the bytes of each stream once and in order. It uses the data of a change only if that begins at
 //     the client's offset, and otherwise reads the stream;
-//   - a Prefix never sends the state in a reported change, because changes may arrive out of order. It looks the stream
-//     up with a linearizable read, and runs only one lookup of a stream at a time;
+//   - a Prefix never sends an older state of a stream after a newer one. Changes may arrive out of order, so it takes
+//     only the stream's name from a change. It gets the state from a linearizable lookup, and runs only one lookup of
+//     a stream at a time;
 //   - a slow client holds a bounded number of changes and pages. Beyond that, a List only flags the stream to be read
 //     again, and a Prefix lists all streams again;
 //   - queued changes and concurrent reads are charged to the client. A stream that has left a list costs nothing.
@@ -62,17 +63,17 @@ type Options struct {
 type Client struct {
 	// Name identifies the client that is charged for the request.
 	Name string
-	// Holder can end the request, through its Evict method. That is used, for example, to free the request's memory for
-	// another client.
+	// Holder.Evict ends the request. It is called, for example, when another client needs the request's memory.
 	Holder fair.Holder
 	// Shrink is called with the new size of the list whenever a stream is dropped from it.
 	Shrink func(Size)
-	// Send writes whole events. It fails if the client has left or does not read.
+	// Send writes one or more complete SSE events to the client. It fails if the client has disconnected or has stopped
+	// reading.
 	Send func([]byte) error
 	// Load returns the bytes of a page, and accounts for their memory until release is called.
 	Load func(context.Context, *store.Page) (data []byte, release func(), err error)
-	// Reserve charges the client for memory that holds data other than pages, such as a listing that waits to be sent.
-	// The charge lasts until release is called.
+	// Reserve charges the client for the given number of bytes of memory, until release is called. It is for memory
+	// that Load does not cover, such as a listing that waits to be sent.
 	Reserve func(ctx context.Context, bytes int64) (release func(), err error)
 	// MayRead returns nil if the client may read the stream now, and otherwise the error that a GET of the stream would
 	// get.
@@ -88,9 +89,11 @@ const (
 	// MaxStreams is the most streams that one List may follow.
 	MaxStreams = 10_000
 
-	// maxQueued bounds the bytes of changes queued for one request, and maxAllQueued bounds them for all requests
-	// together. The first freeQueued bytes of each request do not count against maxAllQueued. So a request whose client
-	// keeps up never takes the lock of that shared budget, and can queue a change even if the budget is exhausted.
+	// These limit the bytes of stream changes that wait to be sent: maxQueued for one request, and maxAllQueued for all
+	// requests together.
+	//
+	// The first freeQueued bytes of each request do not count against maxAllQueued. So a request whose client keeps up
+	// never has to lock the shared budget, and can queue a change even if that budget is exhausted.
 	freeQueued   = 4 << 10
 	maxQueued    = 256 << 10
 	maxAllQueued = 64 << 20
@@ -112,9 +115,10 @@ const (
 // name prefix counts as following one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns how many slots a request of this size takes. All requests that follow many streams share a fixed number
-// of slots, and a request that needs more memory takes more of them. It takes one slot for every 10 streams, or one for
-// every 4 KiB of names if that is more.
+// Slots returns how much of the server's capacity for following streams a request of this size takes. The unit is
+// called a slot, but has nothing to do with the hash slots of stream names. A request takes one slot for every 10
+// streams, or one for every 4 KiB of names if that is more. So the fixed total of slots bounds the memory of all such
+// requests.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
 // Server holds the limits that all clients share. Its methods may be called concurrently.
@@ -163,8 +167,8 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// shrinkTo lowers the request's count of queued bytes to the given number. The freed bytes go back to the budget that
-// all requests share.
+// shrinkTo records that the request's queue now holds only the given number of bytes. It returns the rest of the
+// charged memory to the budget that all requests share.
 func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))

@@ -78,8 +78,8 @@ func (s *Server) List(client *Client, starts []Start) (*List, error) {
 // were refused or dropped do not count.
 func (l *List) Size() Size { return l.open }
 
-// RefusedBytes returns the memory that l.refused takes. It remembers each stream that the client asked for but may not
-// read, until Run has sent an error event for it.
+// RefusedBytes returns the bytes of memory that l.refused takes. That slice holds the streams that the client asked for
+// but may not read, until Run has sent their error events.
 func (l *List) RefusedBytes() (bytes int64) {
 	for _, r := range l.refused {
 		bytes += int64(len(r.name) + refusalOverhead)
@@ -87,8 +87,10 @@ func (l *List) RefusedBytes() (bytes int64) {
 	return bytes
 }
 
-// Run sends events until ctx or the connection ends, or every stream is closed or has failed. It first sends an error
-// event for each stream that the client may not read, and then calls refusalsSent.
+// Run sends events until ctx is canceled, the connection ends, or no stream is left to follow. A stream is followed
+// until it is closed or fails.
+//
+// Run begins by sending an error event for each stream that the client may not read. It then calls refusalsSent.
 func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
@@ -118,9 +120,9 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	}
 }
 
-// recheckWithin is how long a List may take for the permission check that Recheck asks for. The check can be late
-// because a List does nothing else while a send is blocked on a slow client. If the check is not done in time, the
-// request is ended. Otherwise the client could keep receiving a stream that it may no longer read.
+// recheckWithin is the deadline for the permission check that Recheck asks for. A List can miss it, because it does
+// nothing else while a send is blocked on a slow client. The request is then ended, so that the client cannot keep
+// receiving a stream that it may no longer read.
 const recheckWithin = 3 * time.Second
 
 // Recheck tells Run to check again, for each stream in the list, whether the client may read it. Recheck does not wait
@@ -132,8 +134,9 @@ func (l *List) Recheck() {
 	dirty.Wake(l.recheck)
 }
 
-// checkAll performs the permission check that Recheck asks for. It drops the streams that the client may no longer
-// read. Then it stops the timer that would end the request if the check took too long.
+// checkAll performs the permission check that Recheck asks for, and drops the streams that the client may no longer
+// read. Recheck has started a timer that ends the request if the check is late. checkAll stops that timer when it is
+// done.
 func (l *List) checkAll(ctx context.Context) {
 	overdue := l.overdue.Swap(nil)
 	for _, c := range l.cursors {
@@ -187,8 +190,10 @@ func (l *List) step(ctx context.Context) {
 }
 
 // mayRead asks the access policy whether the client may still read a stream. It is called before bytes are read or
-// sent, so that a revocation takes effect at once. It also handles a refusal, for example by dropping the stream from
-// the list.
+// sent, so that a revocation takes effect at once.
+//
+// If the whole request is no longer allowed, mayRead ends the connection. If only this stream is refused, mayRead drops
+// it from the list. After a temporary error, the stream stays in the list and is checked again later.
 func (l *List) mayRead(c *cursor) bool {
 	err := l.conn.MayRead(c.Name)
 	switch {
@@ -230,8 +235,9 @@ func (l *List) readAll() {
 	}
 }
 
-// reread schedules a new read of a stream. If the stream is idle, reread adds it to the given queue. If a read is
-// already running, it may miss the newest data, so reread asks for another read after it.
+// reread schedules a new read of a stream. If the stream is idle, reread adds it to the given queue. If the stream is
+// being read, that read may have started too early to see the newest data. reread then sets c.again, so that another
+// read follows.
 func (l *List) reread(c *cursor, queue *[]*cursor) {
 	switch c.phase {
 	case idle:
@@ -251,8 +257,8 @@ func (l *List) takeResult(r *result) {
 	if c.phase = idle; !l.mayRead(c) {
 		return
 	}
-	// An SSE event without data is still sent if it gives the client its first offset, or tells a client that was
-	// behind that it is now up to date.
+	// If the page has no data, the client normally gets no SSE event. There are two exceptions: the first read of the
+	// stream, which gives the client its offset, and a read that shows that a lagging client has caught up.
 	notify := c.id == 0 || c.lagging && r.page.UpToDate()
 	c.delayed, c.lagging = false, !r.page.UpToDate()
 	l.markTried(c)
@@ -268,8 +274,8 @@ func (l *List) takeResult(r *result) {
 	}
 }
 
-// deliver sends p to the client as an SSE data event. If p has no data, deliver skips it, unless p reports that the
-// stream is closed or the always argument is true. After reporting a closed stream, deliver drops that stream from the
+// deliver sends p to the client as an SSE data event. An event without data is sent only if it reports that the stream
+// is closed, or if the caller forces it by setting always. If the stream is closed, deliver then drops it from the
 // list.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.closed || always {

@@ -12,11 +12,11 @@ import (
 	"ursula/core/stream"
 )
 
-// AttributeBatch is how many streams have their attributes looked up at a time. The attributes of one batch need at
-// most 1 MiB.
+// AttributeBatch is the number of streams whose attributes are looked up at a time. The attributes of that many streams
+// need at most 1 MiB.
 //
-// Each stream needs a look-up of its own, because the listings that nodes return have no attributes. Nodes of every
-// release return the attributes in a look-up, so this also works during an upgrade.
+// Attributes must be looked up for each stream separately, because the listings that nodes return omit them. Nodes of
+// older releases also return attributes in a look-up, so this works even in a cluster that is partly upgraded.
 const AttributeBatch = 64
 
 // Found is the result of looking up one stream: its state, or an error.
@@ -30,9 +30,9 @@ func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
 }
 
-// Since returns the stream state in f, with the time of the last write (Touched) filled in. A node of release 0.3
-// reports that time in listings, but not in the look-up of a single stream. If the time is missing, Since takes it from
-// listed, the same stream's entry in an earlier listing.
+// Since returns the stream's state from the look-up f, after filling in the time of the last write (Touched) if that is
+// missing. It takes the time from listed, which is the same stream's state in an earlier listing. This is needed for
+// nodes of release 0.3, which report the time in listings but not in look-ups.
 func (f *Found) Since(listed *stream.Info) *stream.Info {
 	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
 	return &f.Info

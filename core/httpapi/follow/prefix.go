@@ -95,8 +95,8 @@ func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	return coalesce
 }
 
-// allowed reports whether the connection is still open and the client may still list the prefix. If the client may not,
-// it ends the connection.
+// allowed reports whether the connection is still open and the client may still list the prefix. If the client has lost
+// that permission, allowed ends the connection.
 func (p *prefix) allowed(ctx context.Context) bool {
 	if ctx.Err() == nil && p.conn.MayFollow() != nil {
 		p.conn.end()
@@ -104,8 +104,8 @@ func (p *prefix) allowed(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// list sends the states of all streams with the prefix, between a "listing" and a "listed" event. It retries after
-// temporary errors, and stops early only if the connection ends.
+// list sends a "listing" event, then the state of each stream with the prefix, and then a "listed" event. It retries
+// after temporary errors, and stops early only if the connection ends.
 func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listing", struct{}{})
 	for after, more := stream.Name(""), true; more; {
@@ -127,8 +127,8 @@ func (p *prefix) list(ctx context.Context) {
 	p.conn.event("listed", struct{}{})
 }
 
-// listPage sends the states of up to pageStreams streams that sort after the given name. It returns the last name that
-// it handled, even with an error, so that the caller can continue there.
+// listPage sends the states of up to pageStreams streams whose names sort after the given name. It returns the last
+// name that it handled, even if it also returns an error. The caller passes that name to the next call.
 func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.Name, more bool, err error) {
 	var found []stream.Info
 	err = p.server.inTurn(ctx, p.conn.Client, func() (err error) {
@@ -159,8 +159,9 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
-// attributeBytes returns the most memory that stream attributes can need while the given number of streams is sent to
-// the client. Only one batch of attributes is in memory at a time.
+// attributeBytes returns the most bytes of memory that attributes can take while the states of some streams are sent.
+// The argument is the number of those streams. The attributes of at most AttributeBatch streams are in memory at a
+// time.
 func (p *prefix) attributeBytes(streams int) int64 {
 	if !p.attributes {
 		return 0
@@ -289,8 +290,9 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	return ctx.Err() == nil
 }
 
-// changedNames collects the names of the changed streams under a prefix. It implements feed.Consumer. If the names need
-// more memory than c.mem allows, it stops collecting them and sets c.gap. The request then lists all streams again.
+// changedNames collects the names of the changed streams under a prefix. It implements feed.Consumer. If the names
+// exceed their memory limit, it stops collecting and sets its gap field, which means that changes were missed. The
+// request then lists all streams again.
 type changedNames struct {
 	prefix string
 	signal chan struct{}

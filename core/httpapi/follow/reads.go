@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// turnBytes is how many bytes one stream may send before the next stream is served. A single JSON message may exceed
-	// it.
+	// turnBytes is the most bytes that a List reads from one stream before it moves on to the next stream. A read
+	// exceeds it only if a single JSON message is larger.
 	turnBytes = 64 << 10
 
 	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
@@ -92,8 +92,9 @@ func (rs *reads) abandon() {
 	}
 }
 
-// read reads one page of up to turnBytes into r. id is the stream's ID as seen by an earlier read, or 0 on the first
-// read. If the stream now has another ID, it was deleted and created again, and read returns stream.ErrNotFound.
+// read reads one page of up to turnBytes into r. id is the incarnation (Info.ID) that an earlier read saw, or 0 on the
+// first read. If the stream now has another incarnation, it was deleted and created again, and read returns
+// stream.ErrNotFound.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	if r.page, err = rs.server.options.Reader.Read(ctx, s.Name, s.request()); err != nil {
 		return err

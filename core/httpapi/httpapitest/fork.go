@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// resolve fills in the fields of a fork that the server determines: the position at which it leaves its source, and the
-// inherited content type and expiry.
+// resolve completes a command that creates a fork. It fills in what the server determines: the position up to which the
+// fork inherits its source's bytes, and the inherited content type and expiry.
 func (s *Store) resolve(c *stream.Command) error {
 	f := c.Fork
 	source, err := s.machine.Stat(f.Source, s.now())

@@ -24,8 +24,8 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	})
 }
 
-// Sources returns the number of unreleased pages that hold a store.Source, from which they fetch more data. Tests use
-// it to detect leaks.
+// Sources returns the number of store.Source values in use. A page holds one to fetch its later pieces, until the page
+// is released. Tests use the number to detect pages that were never released.
 func (s *Store) Sources() int { return int(s.sources.Load()) }
 
 func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error) {
@@ -43,7 +43,8 @@ func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error
 
 func (s *Store) pieceBytes() uint64 { return cmp.Or(s.Piece, store.PieceBytes) }
 
-// planner builds read plans from the state machine alone, because this store keeps all data in memory.
+// planner implements page.Planner. It needs only the state machine, because this store keeps all data in memory and has
+// no cold objects.
 type planner struct{ machine *stream.Machine }
 
 // Plan implements page.Planner.
@@ -81,7 +82,8 @@ func (s *Store) seek(ctx context.Context, info *stream.Info, at stream.Seek) (ui
 	return at.Answer(mark), err
 }
 
-// source fetches the remaining pieces of a page. It fails once the stream no longer exists.
+// source is the store.Source of a page: it fetches the pieces after the first. It fails once the stream no longer
+// exists.
 type source struct {
 	store *Store
 	info  stream.Info

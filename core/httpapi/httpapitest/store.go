@@ -23,7 +23,7 @@ type Store struct {
 	// Before, when set, is called before each operation ("create", "append", "change", "delete", "head", "read",
 	// "fetch") without the lock. If it returns an error, the operation fails with that error.
 	Before func(op string, name stream.Name) error
-	// Piece is how many bytes a piece of a page has at most; default store.PieceBytes.
+	// Piece is the maximum size in bytes of one piece of a page. The default is store.PieceBytes.
 	Piece uint64
 
 	sources atomic.Int64
@@ -82,8 +82,8 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 	return s.change("append", c)
 }
 
-// Change applies any command for which Store has no specific method, such as a trim. A trim command must say how many
-// records precede the trim position (c.Before). Change fills in that number, as a real node does.
+// Change applies any command for which Store has no specific method, such as a trim. For a trim of a stream that counts
+// its records, Change first sets c.Before to the number of records before the trim position, as a real node does.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
 		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})

@@ -110,7 +110,8 @@ func (c *conn) handle(length int) (ok bool) {
 	return c.response.finish()
 }
 
-// recovered stops a handler's panic and logs it. The connection is closed afterwards.
+// recovered recovers from a handler's panic, and logs it unless it is http.ErrAbortHandler. It must be deferred. After
+// a panic, the server closes the connection.
 func (c *conn) recovered() {
 	reason := recover()
 	if reason == nil || reason == http.ErrAbortHandler {

@@ -69,7 +69,8 @@ func (in *input) await(now time.Time) error {
 	return in.err
 }
 
-// more reads without waiting. It reports whether it got any bytes.
+// more adds bytes that have already arrived on the socket to the buffer, without waiting. It reports whether it got
+// any.
 func (in *input) more() bool {
 	before := in.end - in.start
 	if before == blockSize {

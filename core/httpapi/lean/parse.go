@@ -71,7 +71,7 @@ func isFastQuery(query string) bool {
 	return consistsOf(query, func(c byte) bool { return c == '=' || c == '&' || isUnreserved(c) })
 }
 
-// purpose says whether a header is Host or Content-Length, the two whose values the parser itself needs.
+// purpose marks the two headers whose values the parser itself needs: Host and Content-Length.
 type purpose uint8
 
 const (
@@ -125,15 +125,16 @@ func (f *field) interpret() (ok bool) {
 	return true
 }
 
-// parseLength parses a decimal without sign or leading zeros, up to maxBody.
+// parseLength parses the value of Content-Length. It returns false if the value exceeds maxBody, or is not a decimal
+// number without sign and leading zeros.
 func parseLength(text string) (n int, ok bool) {
 	value, err := strconv.ParseUint(text, 10, 32)
 	return int(value), err == nil && value <= maxBody && (text == "0" || text[0] != '0')
 }
 
 // cutLine splits off the first line of a request head. It returns errFallback if the line ends with LF instead of CRLF,
-// so that net/http handles the request. It does not look for a CR inside the line: parseTarget and parseField reject
-// that, with the same effect.
+// so that net/http handles the request. A request with a CR inside a line also goes to net/http, but parseTarget and
+// parseField check for that.
 func cutLine(head []byte) (line, rest []byte, err error) {
 	end := bytes.IndexByte(head, '\n')
 	switch {

@@ -13,8 +13,8 @@ import (
 )
 
 // request parses the request lines and headers that arrive on a connection into http.Requests. Clients repeat most
-// header lines, so a line that equals the line at the same index in the previous request is not parsed again, and its
-// strings are reused.
+// header lines from one request to the next. So if the n-th line equals the n-th line of the previous request, its
+// parsed form is reused.
 type request struct {
 	template *http.Request // template of every request, with the context
 	current  http.Request  // passed to the handler
@@ -24,7 +24,7 @@ type request struct {
 	fields   []field // those of this request, followed by leftovers from earlier requests with more fields
 }
 
-// start prepares for a connection's first request.
+// start initializes r for a new connection. All requests on the connection get the given context and remote address.
 func (r *request) start(ctx context.Context, remote string) {
 	template := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: remote}
 	r.template = template.WithContext(ctx)
@@ -165,8 +165,8 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// receive reads from the input buffer or, if that is empty, from the connection with a
-// deadline.
+// receive reads body bytes from the input buffer. If that is empty, it reads from the connection, under the deadline
+// that package pace sets for the body.
 func (b *body) receive(p []byte) (int, error) {
 	if n := b.input.read(p); n > 0 {
 		return n, nil
@@ -206,7 +206,8 @@ func (b *body) Close() error {
 	return nil
 }
 
-// drop discards the rest of the body, to reach the next request. It reports whether it succeeded.
+// drop reads and discards the rest of the body, so that the connection's next request can be read. It reports whether
+// it succeeded.
 func (b *body) drop(scratch []byte) bool {
 	b.closed = false
 	if b.left > 0 {

@@ -59,8 +59,8 @@ func (w *response) WriteHeader(status int) {
 	w.encode()
 }
 
-// Write adds to the body. Errors are http.ErrBodyNotAllowed, http.ErrContentLength, and
-// those of the connection.
+// Write appends p to the response body. It returns http.ErrBodyNotAllowed if the status forbids a body, and
+// http.ErrContentLength if p would exceed the declared length. Any other error comes from the connection.
 func (w *response) Write(p []byte) (int, error) {
 	if w.status == 0 {
 		w.WriteHeader(http.StatusOK)
@@ -177,8 +177,8 @@ func (w *response) declare(values []string) {
 	w.declared = n
 }
 
-// encodeRest appends the remaining response headers to w.head, and the empty line that ends them. These headers depend
-// on the body or on the connection. p holds the body bytes that follow those in w.body, and is used to detect the
+// encodeRest appends the remaining response headers to w.head, and the empty line that ends them. These are the headers
+// that depend on the body or on the connection. The body so far is w.body followed by p. It is used only to detect the
 // content type.
 func (w *response) encodeRest(p []byte) {
 	switch {
@@ -279,8 +279,8 @@ func (w *response) sendWhole() {
 	w.release()
 }
 
-// send writes the buffered part of the body, and then p, to the connection. The first call also writes the status line
-// and headers. From then on, Write no longer buffers the body.
+// send writes the buffered body (w.body) and then p to the connection. The first call for a response writes the status
+// line and headers before them. After that call, Write sends its bytes at once instead of buffering them.
 func (w *response) send(p []byte) {
 	if w.sent {
 		w.sendPart(p)
@@ -303,7 +303,8 @@ func (w *response) sendPart(p []byte) {
 	}
 }
 
-// frame wraps the given bytes in one chunk, if the response uses chunked encoding.
+// frame returns the byte slices to write for a part of the body. With chunked transfer encoding, it adds a size line
+// and a final CRLF, so that all parts together form one chunk. Otherwise it returns parts unchanged.
 func (w *response) frame(parts ...[]byte) [][]byte {
 	size := 0
 	for _, part := range parts {
@@ -316,8 +317,8 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 	return append(append([][]byte{head}, parts...), []byte("\r\n"))
 }
 
-// finishHead decides whether to close the connection after this response, and then completes the response headers. p
-// holds the body bytes that follow those in w.body.
+// finishHead decides whether to close the connection after this response, and then completes the response headers. p is
+// only passed on to encodeRest.
 func (w *response) finishHead(p []byte) {
 	w.closeAfter = w.closeAfter || w.conn.body.isBroken() || w.conn.server.isDraining()
 	w.encodeRest(p)

@@ -20,8 +20,8 @@ import (
 type Options struct {
 	Handler http.Handler
 
-	// IdleTimeout bounds the wait for a request; the actual wait may be up to a quarter longer. Default
-	// DefaultIdleTimeout.
+	// IdleTimeout is how long a connection may wait for a request before it is closed. The actual wait may be up to 25%
+	// longer. Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
 	Pacer *pace.Pacer // of bodies that arrive after their head; default: with pace.Default
@@ -91,7 +91,7 @@ func (s *Server) Serve() error {
 	}
 }
 
-// admit starts a connection's goroutine. Connections other than TCP go to net/http.
+// admit starts the goroutine that serves a new connection. It passes a connection that is not TCP to net/http.
 func (s *Server) admit(conn net.Conn) {
 	tcp, ok := conn.(*conns.Conn)
 	if !ok {

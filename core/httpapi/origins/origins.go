@@ -22,8 +22,9 @@ const wildcard = "*."
 // ErrSyntax is the error for text that is not of the form scheme://host[:port].
 var ErrSyntax = errors.New("not an origin")
 
-// Normalize returns an allowed origin as browsers spell it: in lower case and Punycode, without a default port or a
-// trailing slash. An error other than ErrSyntax means that the origin can never match, or is unsafe to allow.
+// Normalize converts a configured origin to the form in which browsers send it: in lower case and Punycode, without a
+// default port or a trailing slash. It returns ErrSyntax if text does not have the form of an origin. Any other error
+// means that the origin can never match, or is unsafe to allow.
 func Normalize(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {

@@ -1,15 +1,15 @@
-// Package pace bounds how slowly a client may send a request body and read a response.
+// Package pace limits how slowly a client may send a request body and read a response.
 //
-// Each kilobyte of a body must arrive within 30 seconds, and the whole body within ten minutes. So a short body may
-// arrive slowly, over a bad link or from a program that generates it gradually; a long one needs a higher rate to
-// finish in time. Pacer.Handler enforces this for any http.Handler, and also bounds the part of a body that the handler
-// did not read. Servers that do not use net/http enforce it with a Deadline. A Pacer also bounds the number of bodies
-// that the server waits for.
+// Each kilobyte of a request body must arrive within 30 seconds, and the whole body within ten minutes. So a short body
+// may arrive slowly, over a bad link or from a program that generates it gradually. A long one needs a higher rate to
+// finish in time. Reading a body that is too slow fails with os.ErrDeadlineExceeded.
 //
-// Reading a body that is too slow fails with os.ErrDeadlineExceeded.
+// Pacer.Handler enforces this for any http.Handler. It also limits the time spent discarding a body that the handler
+// did not read. Servers that do not use net/http enforce the limits with a Deadline. A Pacer also limits how many
+// bodies the server waits for at the same time.
 //
-// A client must read some of a response in each half minute. Otherwise it loses the
-// connection or, over HTTP/2, the stream.
+// A client must read some bytes of a response every 30 seconds. Otherwise the server closes the connection or, over
+// HTTP/2, aborts only that response.
 package pace
 
 import (
@@ -26,9 +26,11 @@ import (
 	"ursula/core/httpapi/conns"
 )
 
-// Pacer enforces Limits on the request bodies of one or several servers. It also limits how many bodies may be waiting
-// for more bytes at a time, so that clients that send nothing cannot block others. At that limit, the Pacer finds the
-// client with the most waiting bodies, and aborts that client's body that has waited longest.
+// Pacer enforces Limits on the request bodies of one or several servers.
+//
+// It also limits how many bodies may be waiting for more bytes at a time, so that clients that send nothing cannot
+// block others. At that limit, the Pacer aborts a body to make room. It picks the client with the most waiting bodies
+// in a sample (see sampleSize), and aborts the one of them that has waited longest.
 type Pacer struct {
 	limits    Limits
 	maxBodies int
@@ -44,12 +46,13 @@ type Interrupter interface {
 	Client() string // the client that sends the body, as returned by conns.Conn.Client
 }
 
-// sampleSize limits the search for a request body to abort when too many are waiting for bytes. A Pacer examines only
-// this many bodies, those that have waited longest. It aborts a body of the client that has the most bodies in this
+// When too many request bodies are waiting for bytes, a Pacer must choose one to abort. To keep that cheap, it examines
+// only the sampleSize bodies that have waited longest. It aborts a body of the client that has the most bodies in this
 // sample.
 const sampleSize = 64
 
-// New returns a pacer that waits for up to maxBodies bodies at a time. 0 means no limit.
+// New returns a Pacer that enforces the given limits. At most maxBodies request bodies may be waiting for more bytes at
+// the same time. If maxBodies is 0, any number may.
 func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, maxBodies: maxBodies} }
 
 // Begin returns the deadline of a body that begins now.
@@ -79,8 +82,8 @@ func (p *Pacer) Done(e *list.Element) {
 	p.awaited.Remove(e)
 }
 
-// Limits say how fast a request body must arrive. Step is a number of bytes. The client has the time Wait to send each
-// further Step bytes, and the time Total to send the whole body.
+// Limits say how fast a request body must arrive. Each Step bytes must arrive within the duration Wait, and the whole
+// body within the duration Total.
 //
 // Setting a connection's deadline is expensive, so the deadline is extended only if it would advance by at least a
 // quarter of Wait. In the worst case, a client therefore has only three quarters of Wait for the next Step bytes.
@@ -90,11 +93,11 @@ type Limits struct {
 	Total time.Duration
 }
 
-// Default returns the limits of docs/reference/limits.md.
+// Default returns the standard limits for a request body. They are documented in docs/reference/limits.md.
 func Default() Limits { return Limits{Step: 1 << 10, Wait: 30 * time.Second, Total: 10 * time.Minute} }
 
-// Dropped returns the limits for discarding a request body that the handler did not read. In effect, the client may
-// keep sending for 10 seconds after the response.
+// Dropped returns the limits for discarding a request body that the handler did not read. The client may keep sending
+// for 10 seconds after the response. Step is so large that only this total time matters.
 func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Total: 10 * time.Second} }
 
 // Deadline is the time by which more bytes of a request body must arrive. The zero value means that the wait for the
@@ -111,14 +114,15 @@ func Begin(limits Limits, now time.Time) Deadline {
 	return Deadline{limits: limits, final: now.Add(limits.Total), next: now.Add(limits.Wait), needed: limits.Step}
 }
 
-// Begun reports whether d was created by Begin, and is not the zero value.
+// Begun reports whether the wait for the body has started. It is false for the zero Deadline.
 func (d *Deadline) Begun() bool { return !d.final.IsZero() }
 
 // Time returns the current deadline.
 func (d *Deadline) Time() time.Time { return d.next }
 
 // Received records that n bytes of the body have arrived, and reports whether that moved the deadline. If so, the
-// caller must set the new deadline on the connection. That is expensive, so Received moves the deadline only rarely.
+// caller must set the new deadline on the connection. Setting it is expensive, so Received moves the deadline only if
+// it would advance by at least a quarter of Limits.Wait.
 func (d *Deadline) Received(n int) (moved bool) {
 	if d.needed -= n; d.needed > 0 {
 		return false
@@ -180,8 +184,8 @@ func (b *body) drop(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, b.ReadCloser)
 }
 
-// body is a request body with a read deadline. The deadline is set before the handler runs, and not at the first Read,
-// so that it also applies when net/http itself reads the body.
+// body is a request body with a read deadline. The deadline is set before the handler runs, and not at the first Read.
+// That way it also applies if the handler never reads the body, and net/http reads it to discard it.
 type body struct {
 	io.ReadCloser
 	pacer    *Pacer
@@ -233,9 +237,11 @@ func (b *body) fail() {
 	b.ended = true
 }
 
-// complete records that the whole request body has arrived. It removes the read deadline, which must not apply to the
-// wait for the next request. It also deletes the "Connection: close" response header, which Pacer.Handler set in
-// advance in case the body would remain unread.
+// complete records that the whole request body has arrived, so that the connection can be reused. It undoes two
+// precautions:
+//   - It removes the read deadline, which must not apply to the wait for the next request.
+//   - It deletes the "Connection: close" response header. Pacer.Handler set that header in case the handler responded
+//     without reading the whole body.
 func (b *body) complete() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -326,8 +332,8 @@ func (r *response) Write(p []byte) (n int, err error) {
 	}
 }
 
-// FlushError sends all written bytes. Then it removes the write deadline, because the handler may wait for any length
-// of time before it writes again.
+// FlushError is the method that http.ResponseController.Flush calls. It sends all buffered bytes. Then it removes the
+// write deadline, because the handler may wait for any length of time before it writes again.
 func (r *response) FlushError() error {
 	err := r.stream.Flush()
 	_ = r.stream.SetWriteDeadline(time.Time{})

@@ -29,9 +29,9 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = lean.DefaultIdleTimeout
 
-	// keepUsed protects a connection for this long after a response. During that time, a port at its connection limit
-	// does not close it to make room for a new one. The client may be about to reuse the connection, and many clients
-	// do not retry a request that fails because the connection has just been closed.
+	// A port at its connection limit closes idle connections to make room for new ones. keepUsed is how long after a
+	// response a connection is exempt from that. The client may be about to reuse the connection, and many clients do
+	// not retry a request that fails because the connection has just been closed.
 	keepUsed = 250 * time.Millisecond
 
 	// adminConnections is the connection limit of the admin port. The port for health checks has the same limit.
@@ -112,9 +112,11 @@ type PublicOptions struct {
 	Lean        bool // serve small requests with package lean, unless there is TLS
 }
 
-// Public is the port for clients. It speaks HTTP/1.1 and HTTP/2; without TLS, HTTP/2 needs prior knowledge.
+// Public is the port for clients. It speaks HTTP/1.1 and HTTP/2. Without TLS, a client must start with HTTP/2 directly
+// ("prior knowledge"), and cannot upgrade from HTTP/1.1.
 type Public struct {
-	// Server serves all requests that package lean does not take.
+	// Server is the net/http server. It serves every request that does not take the fast path for small requests
+	// (package lean).
 	Server *http.Server
 
 	ports    Ports
@@ -130,8 +132,8 @@ func (p Ports) Public(o PublicOptions) *Public {
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	protocols.SetUnencryptedHTTP2(true)
-	// A client that sends its body slowly holds a connection for minutes, so such clients may use at most a quarter of the
-	// connections.
+	// A client that sends its body slowly can hold a connection for minutes. So at most a quarter of the allowed
+	// connections may be waiting for the bytes of a body at the same time.
 	pacer := pace.New(pace.Default(), max(o.Connections()/4, 1))
 	return &Public{ports: p, options: o, pacer: pacer, Server: &http.Server{
 		Handler:           pacer.Handler(o.Handler),
@@ -213,8 +215,8 @@ func (l *Late) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	problem.Write(w, problem.Problem{Status: http.StatusServiceUnavailable, Code: "unavailable", Detail: "the node is starting"})
 }
 
-// Under returns a handler that routes by path. Requests with the given path prefix go to l, and all others go to the
-// rest handler. Until Set is called, all requests go to the rest handler.
+// Under returns a handler that sends requests with the given path prefix to the handler that was passed to l.Set. It
+// sends all other requests to rest. Until Set is called, it sends every request to rest.
 func (l *Late) Under(prefix string, rest http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h := l.handler.Load(); h != nil && strings.HasPrefix(r.URL.Path, prefix) {

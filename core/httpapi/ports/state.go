@@ -17,7 +17,7 @@ type State struct {
 	// Degraded returns a problem that does not keep the server from serving, or nil if there is none. /readyz mentions
 	// the problem in its response, but still reports the server as ready.
 	Degraded func() error
-	// RolloutBlocked says why a rolling update must not proceed from this server to the next, or returns "".
+	// RolloutBlocked returns the reason why a rollout must not yet restart the next server, or "" if it may.
 	RolloutBlocked func() string
 
 	step                     atomic.Pointer[string]
@@ -74,10 +74,11 @@ func (s *State) Unready() string {
 	return s.Unserved()
 }
 
-// DelayStop delays a shutdown, so that load balancers can first stop sending requests. It returns a context that is
-// canceled the given delay after the stop context ends. During the delay /readyz fails, but everything that runs under
-// the returned context keeps serving. There is no delay if the server was never ready, because then no load balancer
-// sends it requests.
+// DelayStop delays a shutdown, so that load balancers can first stop sending requests. When the stop context ends,
+// /readyz starts to fail. After the given delay, the returned context is canceled. Until then, everything that runs
+// under the returned context keeps serving.
+//
+// There is no delay if the server was never ready, because then no load balancer sends it requests.
 func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(stop))
 	unregister := context.AfterFunc(stop, func() {

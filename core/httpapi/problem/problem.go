@@ -14,10 +14,11 @@ import (
 // TypePrefix starts the type URI of every problem: the code follows it.
 const TypePrefix = "urn:ursula:problem:"
 
-// Problem describes one error response. Status is an HTTP status code, Code the stable,
-// machine-readable name ("stream-closed"), and Detail a sentence about this occurrence.
-// Code and Detail may be empty. Extra adds members to the document; it cannot replace
-// the standard ones.
+// Problem describes one error response.
+//   - Status is the HTTP status code.
+//   - Code is the error's stable, machine-readable name, such as "stream-closed". It may be empty.
+//   - Detail is a sentence that describes what went wrong in this request. It may be empty.
+//   - Extra holds additional fields for the JSON document. They cannot replace the standard fields.
 type Problem struct {
 	Status int
 	Detail string
@@ -25,10 +26,9 @@ type Problem struct {
 	Extra  map[string]any
 }
 
-// Write responds with p. It keeps the headers that the caller has set, but replaces
-// those that describe a body (Content-Type, Content-Length, ETag and Cache-Control), so
-// that no cache takes the error for the resource. Only a 412 keeps the ETag, which tells the
-// client the current one. It ignores write errors.
+// Write responds with p, and ignores write errors. It keeps the headers that the caller has set, except those that
+// describe a body. It replaces Content-Type, Content-Length and Cache-Control, and removes ETag, so that no cache
+// mistakes the error for the resource. A 412 response keeps its ETag, to tell the client the resource's current tag.
 func Write(w http.ResponseWriter, p Problem) {
 	body := p.encode()
 	h := w.Header()

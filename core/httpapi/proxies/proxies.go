@@ -1,10 +1,9 @@
-// Package proxies lets a handler see a request as its client has sent it, when it came
-// through proxies that the operator trusts.
+// Package proxies restores the client's address, scheme and host in requests that came through trusted proxies.
 //
-// Proxies report the client's address, scheme and host in X-Forwarded-For, -Proto and -Host, or in Forwarded (RFC
-// 7239). Anybody can send these headers, so they count only if the connection comes from a trusted address. If a
-// header has several values, the last one is used, which the nearest proxy added. For addresses it is the last one
-// that is not a trusted proxy.
+// Proxies report these values in X-Forwarded-For, -Proto and -Host, or in Forwarded (RFC 7239). Anybody can send these
+// headers, so they count only if the connection comes from an address that the operator trusts. If several schemes or
+// hosts are reported, the last one is used, because the nearest proxy added it. If several addresses are reported, the
+// client's is the last one that does not belong to a trusted proxy.
 //
 // Handlers find the result in RemoteAddr, URL.Scheme and Host, and never read the headers.
 package proxies

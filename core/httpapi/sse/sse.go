@@ -77,8 +77,8 @@ func AppendJSON(dst []byte, parts [][]byte) []byte {
 // End ends every event.
 const End = "\n\n"
 
-// Control is the content of a control event: the SSE event that tells the client its offset and whether it is up to
-// date.
+// Control is the content of an SSE control event. That event tells the client the offset at which to resume, and
+// whether it has read up to the tail.
 type Control struct {
 	Next     stream.Offset // offset at which to resume
 	Cursor   uint64        // left out when Closed
@@ -117,8 +117,8 @@ func AppendControl(dst []byte, c Control) []byte {
 	return append(dst, "}\n\n"...)
 }
 
-// appendText appends a data line for each line of text. Clients remove one space after the
-// colon, so a line that begins with a space gets another one.
+// appendText appends an SSE data line for each line of text. SSE clients strip one space after "data:". So if a line
+// begins with a space, appendText adds a second space for the client to strip.
 func appendText(dst []byte, parts [][]byte) []byte {
 	fresh, afterCR := true, false
 	for _, part := range parts {
@@ -151,7 +151,7 @@ const (
 	lineCR                  // ended by \r as the last byte; a \n may follow
 )
 
-// cutLine cuts the first line off text, which is not empty.
+// cutLine splits text into its first line and the rest, and reports how the line ends. text must not be empty.
 func cutLine(text []byte) (line, rest []byte, end lineEnd) {
 	line, rest, found := bytes.Cut(text, []byte{'\n'})
 	cr := bytes.IndexByte(line, '\r')
@@ -190,21 +190,23 @@ func appendBase64(dst []byte, parts [][]byte) []byte {
 	return base64.StdEncoding.AppendEncode(dst, carry[:held])
 }
 
-// A browser's EventSource reconnects by itself to the URL that it began with. It waits
-// for the milliseconds of the last retry field, and sends the last id as Last-Event-ID.
+// These constants are SSE retry fields. When a connection ends, a browser's EventSource waits for the number of
+// milliseconds in the last retry field. It then reconnects to its original URL, and sends the last event id that it
+// received in the Last-Event-ID header.
 const (
-	// First is sent before the first event of a connection. It tells the client to wait one second before reconnecting
-	// if the connection breaks, for example because the node dies.
+	// First is sent before the first event of a connection. It sets the client's reconnect delay to one second. That
+	// delay applies if the connection breaks unexpectedly, for example because the node dies.
 	First = "retry:1000\n"
-	// Last is sent when the server ends a connection on purpose. It shortens the reconnect delay.
+	// Last is sent just before the server ends a connection on purpose. It tells the client to reconnect after only 100
+	// ms.
 	Last = "retry:100\n"
-	// Later is an SSE block that only sets the reconnect delay. A response with no other content makes an EventSource
-	// try again in one second.
+	// Later is a complete SSE block that only sets the reconnect delay. Send it as the whole body of a response to make
+	// an EventSource try again in one second.
 	Later = First + "\n"
 )
 
-// stillOpen is a suffix for SSE event ids. It means that, as far as the client knows, the stream is still open at the
-// id's offset.
+// stillOpen is a suffix for SSE event ids. It marks an id that was sent before the client was told of any closure of
+// the stream (see AppendOpenID).
 const stillOpen = ":open"
 
 // AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no event. The id is the

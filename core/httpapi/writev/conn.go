@@ -64,12 +64,12 @@ func Over(c net.Conn) *Conn {
 // NetConn returns the wrapped connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Direct returns the raw socket, which the caller may pass to socket.TryWrite while no other write is in progress. It
-// returns nil if the connection has a layer such as TLS.
+// Direct returns the raw socket, for writes that bypass c. The caller may pass it to socket.TryWrite, but only while no
+// other write is in progress. Direct returns nil if writes must go through a wrapper, such as TLS.
 func (c *Conn) Direct() syscall.RawConn { return c.direct }
 
 // Socket returns the raw socket below all wrappers, including TLS. The caller may watch it for a disconnect, but must
-// not read or write it. The error is errors.ErrUnsupported if there is none.
+// not read or write it. If the connection is not based on a socket, the error is errors.ErrUnsupported.
 func (c *Conn) Socket() (syscall.RawConn, error) {
 	if socket, ok := innermost(c.Conn).(syscall.Conn); ok {
 		return socket.SyscallConn()
@@ -158,7 +158,8 @@ func (c *Conn) writeNow(p []byte) (n int, err error) {
 	return n + int(rest), err
 }
 
-// tryWrite makes one non-blocking write, which usually takes all of p.
+// tryWrite makes one non-blocking write, and returns the number of bytes written, which is usually len(p). It writes
+// nothing if c has no direct access to a socket.
 func (c *Conn) tryWrite(p []byte) (int, error) {
 	if c.direct == nil {
 		return 0, nil

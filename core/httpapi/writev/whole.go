@@ -6,15 +6,16 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// Large is the size, in bytes, from which a write might not fit into the socket's send buffer. The kernel may then
-// accept only a part of it, so WriteWhole prepares for a partial write before it starts.
+// Large is a size in bytes. A write of at least this size might not fit into the socket's send buffer, so the kernel
+// may accept only a part of it. Before WriteWhole starts such a write, it therefore arranges for a TCP reset in case
+// the connection ends.
 const Large = 64 << 10
 
-// WriteWhole writes p so that the client cannot mistake a part of it for the whole. p is a unit such as an SSE event.
+// WriteWhole writes p, which is something that the client must get completely or not at all, such as an SSE event.
 //
-// Use it for responses that end by closing the connection, where a normal close in the middle of p would look like a
-// proper end. If the connection ends before all of p is written, the client gets a TCP reset instead. That can happen
-// if the client reads too slowly, or if this process dies.
+// Use it for responses that end by closing the connection. There, a normal close in the middle of p would look like the
+// proper end of the response. So if the connection ends before all of p is written, the client gets a TCP reset
+// instead. That can happen if the client reads too slowly, or if this process dies.
 func (c *Conn) WriteWhole(p []byte) error {
 	if len(p) >= Large { // the process may die after the kernel has accepted only part of p
 		c.markPartial()
@@ -65,7 +66,7 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// innermost returns the connection that conn wraps, below TLS.
+// innermost removes all wrappers from conn, including TLS, and returns the connection underneath.
 func innermost(conn net.Conn) net.Conn {
 	for {
 		wrapper, ok := conn.(interface{ NetConn() net.Conn })

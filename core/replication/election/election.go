@@ -31,10 +31,10 @@ type Replica interface {
 	// Silence returns the time since the replica last received a message from a leader.
 	Silence() time.Duration
 	Voters() []string
-	// Campaign makes a follower a candidate at once.
+	// Campaign makes the replica start a Raft election at once, if it is a follower.
 	Campaign()
-	// Compete makes the replica campaign as soon as it gets a vote request from a candidate whose log is behind its
-	// own. Calling the returned function turns this off.
+	// Compete makes the replica start its own election as soon as it gets a vote request from a candidate with a less
+	// up-to-date log. The replica keeps doing so until the returned function is called.
 	Compete() (end func())
 }
 
@@ -65,7 +65,7 @@ const startDelay = 250 * time.Millisecond
 // Run starts failover elections until ctx ends. It does so on two occasions:
 //   - Once after startup, for the groups without a known leader. Run first gives existing leaders time to contact this
 //     node.
-//   - Whenever Silent reports a leader, to replace that leader (see Suspect).
+//   - After each call of the method Silent, to replace the leader that the call named (see Suspect).
 func (e *Elections) Run(ctx context.Context) {
 	started := time.After(e.Contact + startDelay)
 	for {
@@ -74,9 +74,10 @@ func (e *Elections) Run(ctx context.Context) {
 			e.Suspect(ctx, "", e.Timeout)
 		case <-e.silent.Kicked():
 			for id := range e.silent.Take() {
-				// This leader has been silent in one group for the whole election timeout. Its other groups send their
-				// heartbeats at different moments, so they may have heard from it up to one heartbeat interval
-				// (e.Contact) later. Subtract that interval, so that those groups get a new leader too.
+				// One group has not heard from this leader for the whole election timeout. The leader sends each
+				// group's heartbeats at a different moment, so its other groups may have heard from it up to one
+				// heartbeat interval (e.Contact) more recently. Require that much less silence, so that those groups
+				// get a new leader too.
 				e.Suspect(ctx, id, e.Timeout-e.Contact)
 			}
 		case <-ctx.Done():
@@ -214,7 +215,8 @@ func (f Failure) leaderless(list []candidate) []candidate {
 	return slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !f.affects(c) })
 }
 
-// answerTimeout limits the Hears calls to other members. A running member responds at once.
+// answerTimeout is how long this node waits for another member to respond to Options.Hears. It can be short, because a
+// running member responds at once.
 const answerTimeout = 250 * time.Millisecond
 
 // agreed returns the groups in which a majority of voters has lost contact with the leader. A voter that does not

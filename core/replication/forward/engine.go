@@ -71,7 +71,7 @@ func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) 
 }
 
 // await returns a context that ends after electionTimeout, to limit the wait for an election. If this node is already
-// the leader, await returns ctx unchanged, which avoids the cost of a timer.
+// the leader, there is no election to wait for. await then returns ctx unchanged, which saves a timer.
 func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc) {
 	if e.Local.Leads() {
 		return ctx, func() {}
@@ -109,11 +109,11 @@ func mayRepeat(c *stream.Command, err error) bool {
 // retryOutcome checks the result of a command that was resent because the outcome of its first attempt was unknown.
 //
 // If the state machine refused the retry, retryOutcome returns group.ErrUnknownOutcome, because the refusal does not
-// prove that the first attempt failed. That attempt may still be in flight. Or it may have succeeded, and the stream
-// changed afterwards in a way that made the retry fail.
+// prove that the first attempt failed. The first attempt may still be in flight. Or it may have succeeded, and the
+// retry was refused only because the stream has changed since.
 //
-// The exception is a refusal with stream.ErrMoved, for which retryOutcome returns nil. The command is then sent to the
-// stream's new group, and that group detects whether it is a duplicate.
+// The exception is a refusal with stream.ErrMoved, which means that the stream now belongs to another group.
+// retryOutcome then returns nil, so that the command is sent on to that group, which detects whether it is a duplicate.
 func retryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
@@ -121,8 +121,8 @@ func retryOutcome(r *stream.Result) error {
 	return fmt.Errorf("%w: it was sent again and refused: %v", group.ErrUnknownOutcome, r.Err)
 }
 
-// retries limits how long a request is retried. The time starts at the first pause, so that a request which succeeds
-// at once does not read the clock.
+// retries holds the deadline after which a request is no longer retried. If the deadline is zero, the first call of
+// pause sets it. That way, a request that succeeds at once never reads the clock.
 type retries struct{ end time.Time }
 
 // retryTimeout is how long a request is retried.
@@ -144,8 +144,8 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	return time.Now().Before(r.end)
 }
 
-// Drive asks the leader to finish creating a pending fork. It does not retry, because every new leader finishes its
-// group's pending forks by itself.
+// Drive asks the leader to finish creating a pending fork. It does not retry if the leader changes or the call fails,
+// because every new leader finishes its group's pending forks by itself.
 func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	leader, _ := e.leader()
 	if leader == e.self {
@@ -164,9 +164,9 @@ type sender struct {
 	left    func() bool  // set by Leave; may be nil
 }
 
-// Leave registers a callback that reports whether this sender is obsolete. A sender becomes obsolete when, for example,
-// the node drops its replica and reaches the group through a Remote instead. Once the callback returns true, waiting
-// requests fail with group.ErrShutdown. Call Leave before the first request.
+// Leave registers the callback left, which reports whether the node has stopped using this sender for the group. That
+// happens, for example, when the node drops its replica and switches to a Remote. The sender is then obsolete, and
+// requests that are still waiting in it fail with group.ErrShutdown. Call Leave before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
 // checkRoute returns errLeft if this sender is obsolete (see Leave).
@@ -181,8 +181,9 @@ var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
 
 // send sends a command to the leader and returns its result.
 //
-// The channel "replaced" is closed when another node becomes the leader. send then gives up at once if the command has
-// not been sent yet, or is safe to resend. For any other command, send keeps waiting for the old leader's response.
+// The channel "replaced" is closed when another node becomes the leader. If that happens, send gives up at once,
+// provided that the command has not been sent yet or is safe to resend. Otherwise send keeps waiting, because only the
+// old leader's response can tell whether the command was executed.
 func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
@@ -219,8 +220,9 @@ func callError(err error) error {
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 }
 
-// callWatch detects slow read-index calls. It does not reset its timer for each call, which would be costly. Instead,
-// whenever the timer fires, it checks how long the current call has taken. requestQueue.mu guards it.
+// callWatch detects slow read-index calls. Resetting a timer for each call would be costly, so one timer keeps running
+// across calls. Whenever it fires, onTimer checks how long the current call has taken. All fields are guarded by
+// requestQueue.mu.
 type callWatch struct {
 	current     *batch    // the call in flight, or nil
 	began       time.Time // when the call in flight was sent
@@ -234,11 +236,13 @@ type callWatch struct {
 }
 
 const (
-	// callTimeout limits a read-index call. A leader that cannot reach a majority steps down after its Raft lease
-	// timeout, which is typically shorter than this. So waiting longer for its response is pointless.
+	// callTimeout is the longest wait for the response to a read-index call. Waiting longer would be pointless: a
+	// leader that cannot reach a majority steps down after its Raft lease timeout, which is typically shorter than
+	// this.
 	callTimeout = 2 * time.Second
-	// hedgeDelay is the time after which the response to a read-index call counts as late. A leader that confirms its
-	// term (ReadIndex.Verify) first asks only as many voters as it needs. If one is late, it asks all voters.
+	// hedgeDelay is the time after which the response to a read-index call counts as late. ReadIndex.Verify, for
+	// example, first asks only as many voters as it needs to confirm a leader's term. If one of their responses is
+	// late, it asks all voters.
 	hedgeDelay = 20 * time.Millisecond
 )
 
@@ -269,8 +273,10 @@ func (b *requestQueue) stopTimer() {
 	b.armed, b.slow = false, false
 }
 
-// onTimer checks how long the call in flight has taken. After hedgeDelay, it marks the call's batch and the next batch
-// as late, which wakes the readers that wait for them. After callTimeout, it cancels the call.
+// onTimer checks how long the call in flight has taken.
+//   - After hedgeDelay, it marks the call's batch as late, which wakes the reads that wait for it. It marks the next
+//     batch as late too, because that one cannot be sent until this call ends.
+//   - After callTimeout, it cancels the call.
 func (b *requestQueue) onTimer() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -313,7 +319,7 @@ type Stats struct {
 	Repeated stats.Counter // retries of a command, whether it went to this node's engine or to another node
 }
 
-// sent counts a forwarded command by its outcome.
+// sent increments the counter for the outcome of a forwarded command. err is the error that forwarding it returned.
 func (c *Stats) sent(err error) {
 	switch {
 	case err == nil:

@@ -23,8 +23,8 @@ type Notices struct {
 	armed  bool
 }
 
-// noticeDelay is how long a notice waits, so that the commits of many groups share one message. If a group sends
-// another log entry meanwhile, that entry carries the commit index, and the group needs no notice.
+// noticeDelay is how long a commit notice is held back, so that the notices of many groups share one message. If a
+// group replicates another log entry meanwhile, that entry carries the commit index, and the group needs no notice.
 const noticeDelay = 2 * time.Millisecond
 
 // NewNotices returns the notice sender of node n. The nodes function returns the other nodes that have a replica of a

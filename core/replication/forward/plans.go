@@ -29,7 +29,7 @@ type Plans struct {
 	peers map[string]*planQueue
 }
 
-// NewPlans returns the sender of a node's queries.
+// NewPlans returns a Plans that sends queries through the given Caller.
 func NewPlans(calls rpc.Caller) *Plans {
 	lists := &Plans{calls: calls, method: rpc.List, peers: make(map[string]*planQueue)}
 	return &Plans{calls: calls, method: rpc.Plan, lists: lists, peers: make(map[string]*planQueue)}
@@ -85,13 +85,14 @@ type PlanStats struct {
 func (p *Plans) Stats() PlanStats { return stats.Snapshot(&p.count) }
 
 const (
-	// planOverlapDelay is the longest time that a call to a node waits for the response to the previous call. After
-	// that, it is sent while the previous call is still in flight.
+	// A batch normally waits until the previous call to the same node has returned. Once that call has taken
+	// planOverlapDelay, the batch is sent anyway, and the two calls overlap.
 	planOverlapDelay = 2 * time.Millisecond
-	// planTimeout limits a call. A healthy node responds sooner, even if it waits for an election.
+	// planTimeout is the longest wait for the response to a batch of queries. A healthy node responds sooner, even if
+	// it must first wait for an election.
 	planTimeout = 15 * time.Second
-	// planBytes limits a batch: it is full once its queries request this many bytes in total. The last query may take
-	// the total above the limit.
+	// planBytes limits the size of a batch. A batch is full once its queries together request this many bytes of stream
+	// data. The query that fills the batch may take the total above the limit.
 	planBytes = 1 << 20
 	// maxQueries limits the number of queries in a call.
 	maxQueries = 1 << 10
@@ -127,8 +128,8 @@ type planBatch struct {
 
 // join adds a query to the next batch, and returns that batch and the query's index in it.
 //
-// If sentAfter is not zero, the caller accepts the response to any identical query that was sent after that time. If
-// the most recently sent batch has such a query, join adds nothing, and returns that batch instead.
+// If sentAfter is not zero, join first tries to reuse the batch that was sent last. It can do so if that batch was sent
+// after sentAfter and contains an identical query. join then adds nothing, and returns that batch instead.
 func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -240,9 +241,9 @@ func (q *planQueue) size(b *planBatch) int {
 	return b.joined
 }
 
-// sendNext starts sending the batch that waits for b, if there is one. It is called when b's call returns, and also
-// when that call has taken planOverlapDelay. Only the first of these has an effect, because b is no longer q.active
-// afterwards.
+// sendNext starts sending the batch that is queued behind b, if there is one. It can be called twice for the same b:
+// when b's call returns, and when that call has taken planOverlapDelay. Whichever comes second does nothing, because b
+// is no longer q.active by then.
 func (q *planQueue) sendNext(b *planBatch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -290,7 +291,7 @@ func answerAll(ctx context.Context, queries int, answer func(ctx context.Context
 	return joinParts(answers)
 }
 
-// groupQuery is a query about a stream of a group.
+// groupQuery is a Query as the receiving node decodes it, together with the id of the stream's group.
 type groupQuery struct {
 	Query
 	group uint32

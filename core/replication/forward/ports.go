@@ -35,8 +35,9 @@ type Local interface {
 	LeaderReplaced(id string) <-chan struct{}
 	// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
 	Hears(within time.Duration) bool
-	// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node leads and need not ask any
-	// other node to confirm that. This is so if this node and the requesting voter already make up a majority.
+	// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node is the leader and need not ask
+	// any other node to confirm that. No confirmation is needed if this node and voter, the follower that sent the
+	// request, already make up a majority.
 	TryReadIndex(voter string, term uint64) (p group.Position, ok bool)
 	// ReadIndex serves a follower's read-index request. The parameters voter and term are the follower's id and its
 	// current term. The returned position covers everything committed before the follower sent the request. ReadIndex
@@ -45,11 +46,13 @@ type Local interface {
 	Progress
 }
 
-// Progress is the part of a replica that keeps followers up to date with commits. A leader uses Position and Idle to
-// report its commit index. A follower uses Advance and WaitApplied to catch up to that index.
+// Progress is the part of a replica that keeps followers up to date with commits. On a leader, the methods Position and
+// Idle tell which commit index to send to the followers, and whether to send it. On a follower, the methods Advance and
+// WaitApplied catch up to that index.
 type Progress interface {
 	CurrentTerm() uint64
-	// Position returns this node's commit position, and whether it is the leader.
+	// Position returns this replica's term, commit index and read index. It also reports whether this node is the
+	// leader.
 	Position() (p group.Position, leads bool)
 	// Idle reports whether p.Commit is the last index of the leader's log. If so, no entry is in flight that would
 	// carry the commit index to the followers.
@@ -57,7 +60,7 @@ type Progress interface {
 	// Advance tells a follower's Raft how far the leader has committed. Raft checks the position against its own term
 	// and log before it commits.
 	Advance(leader string, p group.Position)
-	// Applied is the index of the last command applied here.
+	// Applied returns the log index of the last command that this replica has applied.
 	Applied() uint64
 	WaitApplied(ctx context.Context, index uint64) error
 }
@@ -66,8 +69,8 @@ type Progress interface {
 type Node interface {
 	// Local returns the replica of a group, nil if this node has none.
 	Local(group uint32) Local
-	// ProposeHere runs the node's admission checks on a command, sets its timestamp, and proposes it to this node's own
-	// engine.
+	// ProposeHere proposes a command to this node's own replica of the group, and never forwards it. It first checks
+	// that the node can accept the command (admission), and sets the command's timestamp.
 	ProposeHere(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
 	// BeginHere is the asynchronous form of ProposeHere. If it returns an error, the command was not executed, and
 	// reply is not called. Two errors have a special meaning:

@@ -18,11 +18,12 @@ type Query struct {
 	Max  uint64
 	From stream.Offset
 	Now  bool
-	// ID selects an incarnation of the stream, even if the stream's name has since been deleted or reused. 0 selects
+	// ID selects an incarnation of the stream, even if the stream has since been deleted or its name reused. 0 selects
 	// the current incarnation.
 	//
-	// Renew makes the query count as a use of the incarnation that ID selects, which renews that incarnation's TTL. Set
-	// Renew when a client reads the stream itself. Do not set it when a fork reads inherited bytes from the stream.
+	// If Renew is set, the query renews the TTL of the incarnation that ID selects. Set it when a client reads the
+	// stream itself. Do not set it when a client reads a fork, and the query only fetches inherited bytes from its
+	// source.
 	ID    uint64
 	Renew bool
 	// RecordEnd changes the query to a lookup: at which position does the record that contains the byte at From end?
@@ -31,18 +32,18 @@ type Query struct {
 	// Cold requests a read plan with only bytes that are in cold objects. The plan ends before the first byte that is
 	// in memory.
 	Cold bool
-	// Seek requests a conversion between a record number and a byte position, instead of a plan. With SeekRecord, Max
-	// is a record number, and the response has its position in Plan.From. With SeekPosition, Max is a position, and
-	// Plan.From has the number of records before it.
+	// Seek turns the query into a lookup. The query then passes its argument in Max, and gets the result in Plan.From:
+	//   - SeekRecord takes a record number, and returns the byte position of that record.
+	//   - SeekPosition takes a byte position, and returns the number of records before it.
 	Seek SeekBy
-	// Records requests that the read plan also lists where each record ends, for the bytes that are in memory.
+	// If Records is set, the read plan also lists the record ends. It does so only for the bytes that are in memory.
 	Records bool
-	// Touched requests that the stream's metadata includes the time of the stream's last use (Info.Touched). It applies
-	// to queries for only the metadata. A node that runs release 0.3 ignores this field.
+	// If Touched is set, the response includes the time of the stream's last use (Info.Touched). This works only in a
+	// query that requests nothing but the stream's metadata. A node that runs release 0.3 ignores this field.
 	Touched bool
-	// Since allows the query to reuse a response. It is the time at which the client's read began to wait (see
-	// store.ReadRequest). The response to an identical query that was sent after that time is recent enough. The zero
-	// value disables this reuse. Since is not sent to the other node.
+	// Since is the time at which the client's read began to wait (see store.ReadRequest). If an identical query was
+	// sent after that time, its response is recent enough, and this query may reuse it. The zero value disables this
+	// reuse. Since is not sent to the other node.
 	Since time.Time
 }
 
@@ -66,10 +67,11 @@ type List struct {
 	Home     string      `json:"home,omitempty"`   // the key whose slot decides the metadata entries' group; see slot.Home
 	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
-	// Leftovers and ForksOf are used while a bucket is being deleted. To make one of these requests, set its field to
-	// the bucket's name. Both need feature version 2.
-	//   - Leftovers requests the bucket's streams that clients can no longer see (stream.Machine.Leftovers).
-	//   - ForksOf requests the forks in other buckets whose source is in this bucket (stream.Machine.ForeignForks).
+	// Leftovers and ForksOf select two special listings that are used while a bucket is being deleted. Set one of these
+	// fields to the bucket's name. Both need feature version 2.
+	//   - Leftovers lists the bucket's expired and soft-deleted streams, which still exist but are hidden from clients
+	//     (stream.Machine.Leftovers).
+	//   - ForksOf lists the forks in other buckets whose source is in this bucket (stream.Machine.ForeignForks).
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 }
@@ -145,7 +147,8 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 	return q, nil
 }
 
-// listBytes is the approximate size of a list response, in bytes.
+// listBytes is the size that is assumed for the response to a list request, when deciding whether a batch of such
+// requests is full (see planBytes).
 const listBytes = 64 << 10
 
 // List answers rpc.List, which carries one or more list requests. The requests run concurrently. As in Plan, a slow one

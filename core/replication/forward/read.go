@@ -29,11 +29,11 @@ func (e *Engine) Confirm(ctx context.Context) error {
 }
 
 // historyTimeout is how long Current waits for an unresponsive leader. The limit keeps catch-up reads available during
-// a leader failure. When Current gives up, a read of data before the stream's tail falls back to the local replica,
+// a leader failure. When Current gives up, a read of data before the stream's tail is served from the local replica,
 // even though the replica may be behind. Such reads never wait for an election.
 //
-// The time is not measured for each read, but from the first call that the leader left unanswered. So once the leader
-// has been unresponsive for this long, further reads do not wait at all.
+// The timeout does not start anew for each read. It runs from the first call that the leader left unanswered. So once
+// the leader has been unresponsive for this long, further reads do not wait at all.
 const historyTimeout = 250 * time.Millisecond
 
 // Current tries to bring this replica up to date for a linearizable read, and reports whether it succeeded. It is like
@@ -88,14 +88,17 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 }
 
 const (
-	// applyTimeout is how long a read waits for this replica to catch up before it asks the leader again.
+	// applyTimeout is how long a read waits for this replica to apply the read index. After that, Confirm asks
+	// the leader for a new read index.
 	applyTimeout = 2 * time.Second
-	// routeCheckInterval is how often a read calls checkRoute while it waits for this replica to catch up. A replica
-	// that has left the group gets no more entries, so the read must stop waiting.
+	// routeCheckInterval is how often a read that waits for this replica to catch up checks whether the node still uses
+	// the replica (see checkRoute). A replica that has left the group gets no more log entries, so the read must stop
+	// waiting for it.
 	routeCheckInterval = 100 * time.Millisecond
 )
 
-// awaitApplied returns nil once this replica has applied the command at index.
+// awaitApplied waits until this replica has applied the log up to the given index. It returns an error after
+// applyTimeout, when ctx ends, or when the node stops using this replica.
 func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	for range applyTimeout / routeCheckInterval {
 		waiting, cancel := context.WithTimeout(ctx, routeCheckInterval)
@@ -111,8 +114,9 @@ func (e *Engine) awaitApplied(ctx context.Context, index uint64) (err error) {
 	return err
 }
 
-// Clock estimates the time on the leader's clock, in Unix milliseconds. A follower adds to its own clock the difference
-// that the last Confirm measured. All nodes use this time to decide whether a stream has expired.
+// Clock estimates the time on the leader's clock, in Unix milliseconds. All nodes use this time to decide whether a
+// stream has expired. A follower takes its own time, and adds the clock difference that it measured when it last got a
+// read index from the leader.
 func (e *Engine) Clock() int64 {
 	if e.Local.Leads() {
 		return e.clock()
@@ -123,8 +127,8 @@ func (e *Engine) Clock() int64 {
 	return e.clock()
 }
 
-// Skew returns how much the leader's clock was ahead of this node's at the last Confirm. leader is ""
-// if this node leads, or no leader has responded yet.
+// Skew returns the leader's id, and how far its clock was ahead of this node's when it last sent a read index. The id
+// is "" if this node is the leader, or if no leader has responded yet.
 func (e *Engine) Skew() (leader string, ahead time.Duration) {
 	s := e.skew.Load()
 	if s == nil || e.Local.Leads() {
@@ -133,15 +137,16 @@ func (e *Engine) Skew() (leader string, ahead time.Duration) {
 	return s.leader, time.Duration(s.ahead) * time.Millisecond
 }
 
-// skew is how much the clock of a term's leader is ahead of this node's, in milliseconds.
+// skew is one measurement of how far a leader's clock is ahead of this node's clock, in milliseconds. It also records
+// which leader was measured, and in which term.
 type skew struct {
 	leader string
 	term   uint64
 	ahead  int64
 }
 
-// recordSkew stores s, a measured difference between the leader's clock and this node's. It ignores s if the stored
-// measurement is from the leader of a later term.
+// recordSkew replaces the stored clock difference with the new measurement s. If the stored one was measured against
+// the leader of a later term, s is outdated and is ignored.
 func (e *Engine) recordSkew(s skew) {
 	for {
 		known := e.skew.Load()
@@ -161,8 +166,9 @@ type pending struct {
 var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
 // wait returns the response to the request. It returns an error instead if leaderReplaced is closed or ctx ends first.
-// It notices these two events only once the response is late (see hedgeDelay). Watching for them from the start would
-// need a select, which costs more than the rest of the call.
+//
+// wait starts to watch for these two events only once the response is late (see hedgeDelay). Until then it blocks on a
+// single channel, because a select would cost more than everything else that wait does.
 func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
@@ -201,9 +207,9 @@ func (p pending) read() response {
 	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
-// Verify confirms that this node still leads the given group in the given term. It asks other voters whether they know
-// of a later term, and returns nil once "need" of them have answered no. Only responses to requests that were sent
-// after Verify was called count.
+// Verify confirms that this node still leads the group id in the given term. others lists the voters that it may ask,
+// and need is the number of confirmations required. A voter confirms by responding that it knows of no later term. Only
+// requests that are sent after Verify was called can yield a confirmation.
 //
 // At first, Verify asks only as many voters as it needs, and skips those that were recently unresponsive. If that does
 // not yield enough confirmations within hedgeDelay, it asks all voters.
@@ -229,13 +235,15 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 
 // verifyQueue returns the queue through which a leader asks the voter others[turn] to confirm its term.
 //
-// With three voters, this is the ordinary queue to that voter, which also carries the read-index requests that this
-// node sends as a follower. A leader answers such a request without asking other nodes, so it cannot block the queue.
+// With up to three voters, this is the ordinary queue to that voter. That queue also carries the read-index requests
+// that this node sends as a follower in other groups. Sharing it is safe, because the leader of such a small group
+// answers a follower without asking other nodes.
 //
 // With more voters, a leader answers a follower only after further voters have confirmed its term. A shared queue could
-// then deadlock. Suppose that two nodes lead different groups, and each has a follower's request in flight to the
-// other. To answer, each node needs a confirmation, but would queue the request for it behind its own unanswered
-// request. So with more than three voters, confirmations use a separate queue.
+// then deadlock, because a queue has only one call in flight. Suppose that nodes A and B lead different groups, and
+// each has sent the other a request as a follower. To answer, A needs a confirmation from B, and B needs one from A.
+// But each would queue its request for the confirmation behind its own unanswered request. So with more than three
+// voters, confirmations use a separate queue.
 func verifyQueue(others []string, turn int) queueKey {
 	return queueKey{peer: others[turn], vote: len(others) > 2}
 }
@@ -268,6 +276,6 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 // confirms reports whether the peer's response confirms that this node leads in the given term. Both of these must
 // hold:
 //   - The peer knows of no later term than the one in the request.
-//   - The term in the request is the given term. A request carries this node's term at the time of sending. If that is
-//     a later term, this node had already stopped leading in the given one.
+//   - The request carried the given term. It carries whatever term this node had when it was sent. If that was a later
+//     term, this node was no longer the leader of the given term, whatever the peer responds.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

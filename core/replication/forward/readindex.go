@@ -37,9 +37,10 @@ func NewReadIndex(n Node, calls rpc.Caller) *ReadIndex {
 	return &ReadIndex{node: n, calls: calls, peers: make(map[queueKey]*requestQueue)}
 }
 
-// queueKey identifies a queue of requests to one node. There are up to two queues per node. The ordinary queue has vote
-// set to false. The other queue carries only the requests by which this node confirms its leadership of groups with
-// more than three voters (see verifyQueue).
+// queueKey identifies a queue of requests to one node. There are up to two queues per node:
+//   - If vote is false, this is the ordinary queue.
+//   - If vote is true, the queue carries only the requests by which this node confirms its leadership of groups with
+//     more than three voters. verifyQueue explains why these need their own queue.
 type queueKey struct {
 	peer string
 	vote bool
@@ -62,11 +63,12 @@ func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 	return a
 }
 
-// ask adds a read-index request for the given group to the next call of the given queue.
+// ask queues a read-index request for the group id. The request is sent with the next batch of the queue "to".
 func (r *ReadIndex) ask(to queueKey, id uint32) pending { return r.queueFor(to).ask(id) }
 
-// ReadIndex answers rpc.ReadIndex. If this node and the sender are not a majority of a group, further voters must
-// confirm this node's leadership. ReadIndex asks them for all such groups concurrently.
+// ReadIndex answers rpc.ReadIndex, which carries requests for one or more groups. For a group that this node leads, it
+// can respond at once if it and the sender make up a majority. Otherwise it first asks other voters to confirm its
+// leadership. It asks for all such groups concurrently.
 func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload)%requestBytes != 0 {
 		return nil, errWire
@@ -81,8 +83,8 @@ func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]
 	return answers, nil
 }
 
-// ReadIndexPromptly is the non-blocking form of ReadIndex. ok is false if any request needs a confirmation from
-// further voters.
+// ReadIndexPromptly is the non-blocking form of ReadIndex. ok is false if, for any request, this node would first have
+// to ask other voters to confirm its leadership.
 func (s *Server) ReadIndexPromptly(from string, payload []byte) (answers []byte, ok bool) {
 	if len(payload)%requestBytes != 0 {
 		return nil, false
@@ -127,9 +129,9 @@ func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedReque
 	}
 }
 
-// request is a read-index request about one group. The term field is the newest term that the sender knows of, so the
-// sender cannot have voted in a later term. A leader of that term can therefore count the sender towards the majority
-// that confirms its leadership.
+// request is a read-index request about one group. It carries the newest term that the sender knows of, which proves
+// that the sender has not voted in a later term. If the receiver is the leader of that term, it can therefore count the
+// sender towards the majority that confirms the leadership.
 type request struct {
 	group uint32
 	term  uint64
@@ -149,7 +151,8 @@ type response struct {
 	clock  int64 // Unix milliseconds
 }
 
-// responseBytes is the size of an encoded response: a byte of flags, a position and a clock.
+// responseBytes is the size of an encoded response: one byte of flags, a group.Position, and the responding node's
+// time.
 const responseBytes = 1 + positionBytes + 8
 
 const (
@@ -190,8 +193,10 @@ type requestQueue struct {
 	callWatch
 }
 
-// batch is a set of read-index requests that are sent in one call. A new request never joins a batch that is already in
-// flight. The peer may have computed its response before the new read began, so the read could miss a write.
+// batch is a set of read-index requests that are sent in one call.
+//
+// A new request never joins a batch that is already in flight. The peer may have computed its response to that batch
+// before the new read began. A read that used this response could miss a write that was committed in between.
 type batch struct {
 	silentSince time.Time // callWatch.silentSince when the batch was created; zero if the peer was responding
 	groups      []uint32
@@ -203,8 +208,9 @@ type batch struct {
 	late       bool          // doneOrLate was closed because the call is late
 	done       chan struct{} // closed when the call is done, and the fields below are final
 	// terms holds the term that was sent with each group's request, which is this node's current term in that group.
-	// The peer takes it as proof that this node has not voted in a later term. That proof must be newer than every read
-	// in the batch, so the terms are read when the call begins, and not when a request joins the batch.
+	// The peer takes it as proof that this node has not voted in a later term. A term that was looked up before a
+	// client's read began proves nothing for that read. So the terms are looked up when the call begins, after the last
+	// read has joined the batch.
 	terms  []uint64
 	answer []byte // nil if the call failed
 }
@@ -264,7 +270,8 @@ func (b *requestQueue) run() {
 	}
 }
 
-// begin takes the next batch and returns it with the context for its call. It returns nil if no request waits.
+// begin takes the next batch from the queue. It also returns the context to use for the call that sends the batch. It
+// returns nil if no request is waiting.
 func (b *requestQueue) begin() (*batch, context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -309,7 +316,8 @@ func (b *requestQueue) avoided() bool {
 	return until != 0 && int64(time.Since(b.created)) < until
 }
 
-// encode records the current term of each group in c, and encodes the requests.
+// encode returns the payload of the call that sends the batch c. For each group, it looks up this node's current term,
+// puts it into the request, and saves it in c.terms.
 func (b *requestQueue) encode(c *batch) []byte {
 	payload := make([]byte, 0, len(c.groups)*requestBytes)
 	c.terms = make([]uint64, len(c.groups))

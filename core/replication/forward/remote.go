@@ -60,9 +60,9 @@ func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	})
 }
 
-// Plan sends a query to the group's leader, and returns the response. If q.ID is 0, the query is about the stream's
-// current incarnation, and the response is linearizable. Otherwise, the query continues an earlier read of the
-// incarnation q.ID, and the response need not be linearizable.
+// Plan sends a query to the group's leader, and returns the resulting read plan. If q.ID is 0, the query is about the
+// stream's current incarnation, and the response is linearizable. A nonzero q.ID names the incarnation that an earlier
+// read has already found. The query only continues that read, so the response need not be linearizable.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
@@ -189,7 +189,8 @@ func (r *Remote) leaderReplaced(ctx context.Context, refusedBy string, err error
 // Leader asks the replicas which node leads the group. Concurrent callers share one lookup.
 func (r *Remote) Leader(ctx context.Context) (string, error) { return r.ask(ctx, "") }
 
-// ask implements Leader. refusedBy is the node that has just rejected a request, or "".
+// ask looks up the group's leader. Concurrent callers share one call of find. refusedBy is the node that has just
+// rejected a request, or "" (see find).
 func (r *Remote) ask(ctx context.Context, refusedBy string) (string, error) {
 	found := r.lookup.DoChan("", func() (any, error) { return r.find(refusedBy) })
 	select {
@@ -234,7 +235,8 @@ func (r *Remote) find(refusedBy string) (leader string, err error) {
 	return leader, nil
 }
 
-// consent is the answer to rpc.Release and rpc.Agree.
+// consent is the response to rpc.Release or rpc.Agree. Both calls ask a node for permission: to drop the caller's
+// replica, or to promote the called node to a voter.
 type consent struct {
 	Refused string `json:"refused,omitempty"` // the reason for a refusal; empty if the node agrees
 	Term    uint64 `json:"term,omitempty"`    // for rpc.Release: the term of a committed entry
@@ -253,7 +255,7 @@ func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	})
 }
 
-// Agree asks a node whether it agrees to vote in a group.
+// Agree asks the given node whether it may be promoted to a voter of the group id. It returns nil if the node agrees.
 func Agree(ctx context.Context, calls rpc.Caller, node string, id uint32) error {
 	_, err := askConsent(ctx, calls, node, rpc.Agree, id)
 	return err

@@ -25,8 +25,8 @@ type Server struct {
 // NewServer returns the server of a node.
 func NewServer(n Node) *Server { return &Server{node: n} }
 
-// electionTimeout is how long a request waits for this node to win an election and start serving as the leader. Waiting
-// is better than failing at once, because the requesting node knows no other leader that it could try.
+// electionTimeout is how long a request that reaches this node during an election waits for the node to win and start
+// serving as the leader. Waiting is better than failing at once, because the sender knows no other leader to try.
 const electionTimeout = 2 * time.Second
 
 // Propose answers rpc.Propose. The caller must not reuse payload, because the decoded command points into it.
@@ -77,7 +77,7 @@ func (s *Server) await(ctx context.Context, id uint32) (context.Context, context
 	return ctx, cancel, nil
 }
 
-// has returns nil if this node has a replica of the group.
+// has checks that this node has a replica of the group. If not, it returns an error that wraps group.ErrNoLeader.
 func (s *Server) has(id uint32) error {
 	if s.node.Local(id) == nil {
 		return notOpen(id)
@@ -136,8 +136,8 @@ func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload 
 	return nil, fmt.Errorf("%w: method %d", errWire, m)
 }
 
-// NotServing returns the response to a call that arrives while the node is starting. For a command, the response
-// tells the sender that it was not executed.
+// NotServing returns the response to a call that arrives while the node is starting. If the call carries a command, the
+// response says that the command was not executed, so that the sender can safely send it again.
 func NotServing(m rpc.Method) ([]byte, error) {
 	err := fmt.Errorf("%w: the node is starting", group.ErrNoLeader)
 	if m == rpc.Propose || m == rpc.Drive {
@@ -146,11 +146,12 @@ func NotServing(m rpc.Method) ([]byte, error) {
 	return nil, err
 }
 
-// ErrWaits reports that a command cannot be proposed without blocking.
+// ErrWaits is returned by Node.BeginHere if proposing the command might block.
 var ErrWaits = errors.New("the command waits for another one")
 
-// Begin answers rpc.Propose asynchronously through reply, and takes ownership of payload. In the following cases it
-// does nothing and returns false, and the caller must use Propose instead:
+// Begin is the asynchronous form of Propose. It returns at once, and the response is passed to reply. Begin takes
+// ownership of payload. In the following cases it does nothing and returns false, and the caller must use Propose
+// instead:
 //   - This node is not the leader.
 //   - The command is malformed or traced.
 //   - Proposing the command would block.

@@ -14,10 +14,11 @@ import (
 // first Propose.
 func (s *sender) Trace(t trace.Tracer) { s.tracer = t }
 
-// Trace makes the server continue the traces of forwarded requests. Call it before the first call.
+// Trace makes the server continue the traces of forwarded requests. Use it before the server answers its first request.
 func (s *Server) Trace(t trace.Tracer) { s.tracer = t }
 
-// traced returns the header of a call, and the call's span, which is nil if the request is not traced.
+// traced starts the span of a call to the leader. It returns the call's encoded header, which includes the trace
+// context, and the span. If the request is not traced, the header has only the group id, and the span is nil.
 func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head []byte, call trace.Span) {
 	if call = s.span(ctx, leader, m); call == nil {
 		return proposeHead(s.id), nil

@@ -25,10 +25,11 @@ type StorePosition struct {
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
 }
 
-// period is a run of consecutive changes. A Backlog stores periods instead of single changes, to bound its size.
+// period stands for all changes that were applied during one span of time. A Backlog stores periods instead of single
+// changes, to bound its size.
 //
-// That costs precision. If a checkpoint covers only part of a period, the whole period stays in the backlog. The
-// backlog then overestimates the age of its oldest change, by at most the length of the period.
+// That costs precision. If a checkpoint covers only some of a period's changes, the whole period stays in the backlog.
+// The backlog then overestimates the age of its oldest change, by at most the period's duration.
 type period struct {
 	began int64  // time of the first change
 	last  uint64 // log index of the last change
@@ -46,8 +47,9 @@ const (
 // prefix when they restore a group.
 const LineageKey = "cluster/lineage"
 
-// changesState reports whether a command made a change that calls for a new checkpoint. A refused command did not.
-// Neither did a command that only updates the group's lineage, because a restore drops the lineage anyway.
+// changesState reports whether a command made a change that calls for a new checkpoint. It returns false for a refused
+// command. It also returns false for a command that only updates the group's lineage, because a restore from the
+// checkpoint would drop the lineage anyway.
 func changesState(c *stream.Command, r *stream.Result) bool {
 	if r.Err != nil || !c.Op.NeedsCheckpoint() {
 		return false
@@ -84,8 +86,8 @@ func (b *Backlog) beginCheckpoint() {
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that the checkpoint begun by the last call of Replica.Cut is now in the object store. index is
-// the log index recorded in the checkpoint's root object.
+// Checkpointed records that a checkpoint is now complete in the object store. This must be the checkpoint that the last
+// call of Replica.Cut began. index is the log index in the checkpoint's root.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,7 +96,7 @@ func (b *Backlog) Checkpointed(index uint64) {
 }
 
 // HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If it has,
-// the object store must contain a checkpoint of the group.
+// the caller can expect to find a checkpoint of the group in the object store.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -108,12 +110,12 @@ func (b *Backlog) Checkpoint() uint64 {
 	return b.known.Index
 }
 
-// Learn tells the backlog how much of the group is checkpointed. The position s comes from the leader, or was saved by
-// this node before a restart.
+// Learn tells the backlog how much of the group is checkpointed. s comes from the leader, or was saved by this node
+// before a restart.
 //
-// Learn also keeps s.Oldest, the time of the oldest change that is not checkpointed yet, because the backlog may not
-// know that change. It records only the changes that this replica applied, and not those that arrived in a Raft
-// snapshot.
+// Learn also keeps s.Oldest, the time of the oldest change that is not checkpointed yet. The backlog may not know that
+// change, because it lists only the changes that this replica applied from the log. It misses those that arrived in a
+// Raft snapshot.
 func (b *Backlog) Learn(s StorePosition) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -146,8 +148,8 @@ func (r *Replica) Backlog() *Backlog { return &r.backlog }
 // That time normally comes from the backlog. But an empty backlog does not prove that everything is checkpointed,
 // because the backlog misses data that came from a Raft snapshot or a split. So if the backlog is empty, there are two
 // cases:
-//   - No checkpoint is known. Any unflushed bytes then count as not checkpointed, and Stored reports the time of the
-//     last command for them.
+//   - No checkpoint is known. Any unflushed bytes then count as not checkpointed. Stored uses the time of the group's
+//     last command as the time at which they were written.
 //   - A checkpoint is known. Stored then ignores unflushed bytes, because the checkpoint may contain them: a checkpoint
 //     taken at shutdown stores bytes without marking them as flushed.
 func (r *Replica) Stored() StorePosition {

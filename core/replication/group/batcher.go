@@ -20,8 +20,8 @@ const (
 	maxQueuedCommands = 32 << 10
 	maxQueuedBytes    = 64 << 20
 
-	// smallCommand is the largest data size of a command that is still accepted when the queue holds maxQueuedBytes.
-	// This keeps large commands from crowding out small ones.
+	// Once the queue holds maxQueuedBytes, it accepts only commands with at most smallCommand bytes of data. This keeps
+	// large commands from crowding out small ones.
 	smallCommand = 4 << 10
 )
 
@@ -55,13 +55,13 @@ func NewBatcher(submit Submit) *Batcher {
 	return &Batcher{submit: submit, limit: maxBatchBytes, idle: make(chan struct{})}
 }
 
-// Limit bounds the size of an entry with more than one command. Call it before the first
-// Propose.
+// Limit sets the maximum size of a log entry that holds several commands. A single command that is larger gets an entry
+// of its own. Call Limit before the first Propose.
 func (b *Batcher) Limit(bytes int) { b.limit = min(bytes, maxBatchBytes) }
 
-// Pace sets a function that the batcher calls before it forms an entry. The function should block while the journal is
-// writing entries of other groups. That adds no latency, because the new entry would have to wait for that write
-// anyway, and it lets more commands join the entry. Call Pace before the first Propose.
+// Pace sets a function that the batcher calls before it forms a log entry. The function should block while the journal
+// is writing entries of other groups, so that more commands can join the new entry meanwhile. This adds no latency,
+// because the new entry would have to wait for that write anyway. Call Pace before the first Propose.
 func (b *Batcher) Pace(pace func()) { b.pace = pace }
 
 // Propose queues a command and waits for its result. If ctx ends first, Propose returns an error that wraps
@@ -119,8 +119,9 @@ func (b *Batcher) enqueue(p *proposal) (first bool, err error) {
 	return first, nil
 }
 
-// runOnce processes the batch that begins with the caller's own proposal. A new goroutine
-// takes over if more commands have arrived by then.
+// runOnce processes one batch on the goroutine that called Propose. That goroutine's command is the first in the batch.
+// If more commands are queued when the batch is done, runOnce starts a new goroutine for them, so that Propose can
+// return.
 func (b *Batcher) runOnce() {
 	b.linger()
 	b.process(b.take())
@@ -186,12 +187,13 @@ func (b *Batcher) take() []*proposal {
 	return batch
 }
 
-// encodedSize estimates how many bytes of an entry a command takes.
+// encodedSize estimates the size of a command in a log entry, in bytes.
 func encodedSize(c *stream.Command) int {
 	return len(c.Data) + len(c.Attributes) + len(c.Name) + len(c.Producer.ID) + len(c.Seq) + len(c.Identity) + (1+len(c.Appends))*commandOverhead
 }
 
-// commandOverhead is the size of a command without its data and names.
+// commandOverhead estimates the encoded size of a command in bytes, apart from the variable-length fields that
+// encodedSize counts.
 const commandOverhead = 128
 
 // process submits a batch as one entry and answers its proposals.

@@ -20,8 +20,8 @@ type Cache struct {
 	wake            chan struct{}
 }
 
-// gauge tracks one of the two quantities that a Cache limits: the number of stream entries, or the extra bytes that
-// large entries take. It keeps separate counts for two kinds of entries:
+// gauge tracks one of the two quantities that a Cache limits: the number of stream entries, or their excess bytes (see
+// Cache). It tracks the quantity separately for two kinds of entries:
 //   - Idle entries can be spilled to the stream index.
 //   - Pinned entries must stay in memory, for example because their streams have unflushed bytes.
 type gauge struct {
@@ -34,23 +34,23 @@ func (g *gauge) total() int64 { return g.idle.Load() + g.pinned.Load() }
 func (g *gauge) full() bool   { return g.idle.Load() > g.limit }
 func (g *gauge) resetAlarm()  { g.alarm.Store(g.total() + g.limit/4 + 1) }
 
-// add adds the given amounts, which may be negative, to the gauge. It reports whether the caller should signal
-// Cache.Woken. That is the case if an amount is not zero, and afterwards one of these holds:
+// add changes the gauge's idle and pinned counts by the given amounts, which may be negative. It returns true if the
+// caller should signal Cache.Woken. That requires that a count has changed, and that one of these now holds:
 //   - The idle count is over g.limit.
 //   - The sum of both counts has reached g.alarm.
 func (g *gauge) add(idle, pinned int64) bool {
 	return (idle != 0 || pinned != 0) && (g.idle.Add(idle)+g.pinned.Add(pinned) >= g.alarm.Load() || g.full())
 }
 
-// NewCache returns a cache that should hold at most about limit idle stream entries. A second limit,
-// stream.ExcessLimit(limit), applies to the bytes by which large idle entries exceed the ordinary size.
+// NewCache returns a cache. limit is roughly the maximum number of idle stream entries to keep in memory. The limit on
+// their excess bytes (see Cache) is derived from it, by stream.ExcessLimit.
 func NewCache(index *stream.Index, limit int) *Cache {
 	return &Cache{
 		Index: index, entries: gauge{limit: int64(limit)}, excess: gauge{limit: stream.ExcessLimit(limit)}, wake: make(chan struct{}, 1),
 	}
 }
 
-// Entries returns how many entries are in memory, and how many of them cannot be spilled.
+// Entries returns how many stream entries are in memory, and how many of those are pinned and so cannot be spilled.
 func (c *Cache) Entries() (entries, pinned int64) { return c.entries.total(), c.entries.pinned.Load() }
 
 // Excess returns the memory that large entries use beyond the size of ordinary entries.
@@ -58,15 +58,15 @@ func (c *Cache) Excess() stream.Excess {
 	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load()}
 }
 
-// Full reports whether the entries of idle streams exceed one of the cache's limits: on their number, or on the extra
-// bytes that large entries take.
+// Full reports whether the entries of idle streams exceed either of the cache's two limits. One limits their number,
+// and the other their excess bytes (see Cache).
 func (c *Cache) Full() bool { return c.entries.full() || c.excess.full() }
 
-// Load scores how much it would help to spill the idle stream entries of m. The node spills the replicas with the
-// highest scores first. The score is 0 unless the cache is full.
+// Load scores how much it would help to spill the idle stream entries of m, the state machine of one replica. The node
+// spills the replicas with the highest scores first. The score is 0 unless the cache is full.
 //
-// The cache has two limits: on the number of entries, and on the extra bytes of large entries. Each limit that is
-// exceeded adds to the score the amount that the spill would free, as a fraction of that limit.
+// The cache has two limits: on the number of entries, and on their excess bytes. For each limit that is exceeded, Load
+// divides the amount that the spill would free by that limit. The score is the sum of these fractions.
 func (c *Cache) Load(m *stream.Machine) (load float64) {
 	if entries, pinned := m.Cached(); c.entries.full() {
 		load = float64(entries-pinned) / float64(c.entries.limit)
@@ -88,8 +88,8 @@ func (c *Cache) Woken() <-chan struct{} { return c.wake }
 // Wake signals the Woken channel. It does not block.
 func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
-// Rest records the cache's current size as a baseline. The Woken channel is signaled when the cache has grown enough
-// beyond that baseline. Call Rest before waiting on the channel.
+// Rest records the cache's current size as a baseline. The Woken channel is signaled once the cache has grown beyond
+// that baseline by a quarter of a limit (see Woken). Call Rest before waiting on the channel.
 func (c *Cache) Rest() {
 	c.entries.resetAlarm()
 	c.excess.resetAlarm()
@@ -103,7 +103,8 @@ type cacheShare struct {
 	tables          atomic.Int64 // size of the machine's index tables, in bytes
 }
 
-// count updates the cache's totals with the entries that m has in memory.
+// count updates the replica's contribution to the cache's totals. It reads the current amounts from m, the replica's
+// state machine.
 func (s *cacheShare) count(m *stream.Machine) {
 	if s.cache == nil {
 		return
@@ -144,8 +145,9 @@ func (r *Replica) LeaveCache() {
 	}
 }
 
-// fetch calls the given function under the read lock, to determine which stream entries an operation must read from the
-// index. If the replica has no index tables, there is nothing to read, and fetch returns nil without locking.
+// fetch determines which stream entries an operation must read from the stream index. It does so by calling find under
+// the read lock, and does not read the entries itself. If the replica has no index tables, there is nothing to read,
+// and fetch returns nil without locking.
 func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fetch) {
 	if r.IndexBytes() > 0 {
 		r.View(func(m *stream.Machine) { f = find(m) })
@@ -153,15 +155,17 @@ func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fet
 	return f
 }
 
-// Cached reports whether an operation on the stream needs no read from the index on disk.
+// Cached reports whether an operation on the stream can run from memory alone. If it returns false, the operation must
+// first read from the stream index on disk.
 func (r *Replica) Cached(name stream.Name) bool {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 	f.Release()
 	return f == nil
 }
 
-// Fetch loads a stream's entry from the index, unless it is in memory. It holds no lock during the disk read, whereas
-// loading the entry inside View would hold the read lock. The error wraps stream.ErrIndex.
+// Fetch loads a stream's entry from the stream index, unless it is already in memory. It holds no lock during the disk
+// read. Call it before View, which would otherwise do that disk read while holding the read lock. An error from Fetch
+// wraps stream.ErrIndex.
 func (r *Replica) Fetch(name stream.Name) error {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 	err := f.Read()
@@ -171,8 +175,8 @@ func (r *Replica) Fetch(name stream.Name) error {
 	return err
 }
 
-// Due returns the streams that should be expired now, and the next deadline (see stream.Machine.Due). It first loads
-// such streams from the index, so that idle ones are included.
+// Due returns the streams that need an OpExpire now, and the time at which to call Due again (see stream.Machine.Due).
+// The state machine sees only cached streams, so Due first loads the streams that are due from the stream index.
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {

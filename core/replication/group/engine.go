@@ -68,7 +68,8 @@ type Engine interface {
 	Close() error
 }
 
-// Position describes how far a group's leader had committed its log at one moment.
+// Position describes a group's leader at one moment: its term, and how far it had committed its log. It is unrelated to
+// a position in a stream.
 type Position struct {
 	Term      uint64
 	Commit    uint64 // index of the last committed entry, which is of this term

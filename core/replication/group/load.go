@@ -25,7 +25,7 @@ func (r *Replica) Load(now time.Time) Load {
 	}
 }
 
-// cachedSize caches the total bytes of a group for a minute.
+// cachedSize holds the total size of a group's streams in bytes. The size is recomputed at most once a minute.
 type cachedSize struct {
 	mu    sync.Mutex
 	until time.Time
@@ -42,8 +42,8 @@ func (v *cachedSize) bytes(m *stream.Machine, now time.Time) int64 {
 	return v.sum
 }
 
-// hour is one hour in milliseconds. It sets how fast a rate forgets old events: after this time, an event's weight has
-// decayed to 1/e.
+// hour is one hour in milliseconds. It is the time constant of the moving average in the type rate: an event that is an
+// hour old has 1/e of its original weight.
 const hour = 60 * 60 * 1000.0
 
 // rate is an exponentially weighted average of events per second. It uses the timestamps in the log entries, so that
@@ -68,7 +68,8 @@ func (r *rate) count(n int, at int64) {
 }
 
 // perSecond returns the average number of events per second over about the last hour. If the first event was less than
-// an hour ago, it averages over the time since that event, but over at least a minute.
+// an hour ago, the average covers only the time since that event. That time counts as at least a minute, so that a few
+// early events do not give a huge rate.
 func (r *rate) perSecond(now int64) float64 {
 	known := max(float64(now-r.since), 60*1000)
 	sum := r.sum * math.Exp(min(0, float64(r.last-now))/hour)

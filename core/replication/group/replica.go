@@ -45,9 +45,9 @@ type Replica struct {
 	events []stream.Event
 }
 
-// NewReplica returns an empty replica of a group that initially owns the given slots. The replica starts as a follower,
-// and so evicts bytes as soon as they are flushed (see Lead). That keeps the replay of a long log from filling the
-// memory.
+// NewReplica returns an empty replica of a group. share is the set of slots that the group owns initially. The replica
+// starts as a follower, and so evicts bytes as soon as they are flushed (see Lead). That keeps the replay of a long log
+// from filling the memory.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group)}
 	r.machine.Own(share)
@@ -89,7 +89,8 @@ func (r *Replica) Child() *stream.Child { return r.half.Load() }
 // Level returns the group's feature version. It never blocks.
 func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
 
-// count copies the machine's counts, feature version and child state to the fields that are read without the lock.
+// count updates the fields of r that are read without the lock. It copies from the machine: the numbers of streams, the
+// cache usage, the feature version, and the initial state of a split's child.
 func (r *Replica) count() {
 	publish(&r.streams, r.machine.Streams())
 	publish(&r.expired, r.machine.Expired())

@@ -10,7 +10,8 @@ import (
 // Stage is a step in the processing of a log entry.
 type Stage uint8
 
-// The stages in their order. An engine without a log or without other nodes skips some.
+// These are the stages, in the order in which an entry reaches them. An engine skips the stages that do not apply to
+// it, for example Storing and Stored if it has no log.
 const (
 	Storing   Stage = iota // the log began to store the entry on this node
 	Stored                 // the log finished storing the entry on this node
@@ -71,8 +72,8 @@ func (t *Timings) report(span trace.Span) {
 	}
 }
 
-// Trace turns on tracing of commands, and gives each span these attributes. Call it
-// before the first Propose.
+// Trace turns on tracing of commands. The given attributes are added to the span of each command. Call Trace before the
+// first Propose.
 func (b *Batcher) Trace(t trace.Tracer, attributes ...trace.Attribute) {
 	b.tracer, b.attributes = t, attributes
 }

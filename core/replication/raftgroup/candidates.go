@@ -6,18 +6,21 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// reviser is a transport that lets its group replace incoming requests.
+// reviser is a transport that lets the engine rewrite incoming vote requests (see admitCandidate).
 type reviser interface {
 	// ReviseVoteRequests makes the transport pass each vote or pre-vote request through the given function before Raft
-	// gets it. The function must not change its argument.
+	// gets it. Raft gets the function's result in place of the request. The function must not modify the original
+	// request.
 	ReviseVoteRequests(revise func(request any) any)
 }
 
-// admitCandidate returns the vote or pre-vote request that Raft handles in place of the given one.
+// admitCandidate rewrites an incoming vote or pre-vote request, so that Raft considers a candidate that it would
+// wrongly refuse (see admittedID).
 //
 // hashicorp/raft refuses a candidate that is not a voter in this replica's configuration. But this replica may have
 // missed the candidate's promotion. If the leader then fails, the candidate can be the only survivor with all committed
-// entries, and the group would never have a leader again. The Raft algorithm has no such check.
+// entries, and the group would never have a leader again. Bypassing the library's check is safe, because the Raft
+// algorithm has no such check.
 func (e *Engine) admitCandidate(request any) any {
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
@@ -32,12 +35,13 @@ func (e *Engine) admitCandidate(request any) any {
 	return request
 }
 
-// admittedID returns the id of a known voter if the candidate is none, and its log is ahead of this replica's.
-// Otherwise it returns the candidate's id. Raft uses this id only to look the candidate up in its configuration, and
-// stores the vote under the candidate's address.
+// admittedID returns the id under which Raft should see a candidate. Normally that is the candidate's real id. But if
+// this replica does not know the candidate as a voter, and the candidate's log is ahead of this replica's, admittedID
+// substitutes the id of a known voter. That is safe, because Raft uses this id only to look the candidate up in its
+// configuration, and stores the vote under the candidate's address.
 //
-// A candidate whose log is not ahead has no newer configuration. It is a former voter, and Raft's check rightly keeps
-// it from starting a new term.
+// If an unknown candidate's log is not ahead, the log cannot contain a promotion that this replica has missed. Such a
+// candidate is a former voter, and Raft's check rightly keeps it from starting a new term.
 func (e *Engine) admittedID(candidate []byte, log End) []byte {
 	voters := e.Voters()
 	if len(voters) == 0 || slices.Contains(voters, string(candidate)) {

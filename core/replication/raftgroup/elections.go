@@ -48,8 +48,9 @@ func (e *Engine) Campaign() {
 	}
 }
 
-// observeCandidate records a vote request. If Compete is in effect and the candidate's log is behind this node's, it
-// makes this node campaign too. It runs on Raft's main loop, before Raft handles the request.
+// observeCandidate saves a vote request in e.candidate, for the checks that voteStore makes later. If Compete is in
+// effect and the candidate's log is behind this node's, it makes this node campaign too. It runs on Raft's main loop,
+// before Raft handles the request.
 func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	e.candidate = *r
 	if r.Term <= e.raft.CurrentTerm() || !e.candidateIsBehind(r) {

@@ -44,16 +44,16 @@ type Engine struct {
 	released   atomic.Pointer[End]     // see releasedEnd
 	ready      atomic.Bool             // Ready has returned nil
 	candidate  raft.RequestVoteRequest // the latest vote request; used only by Raft's main loop
-	// alone is true while this node is the group's only member. It is cleared before another node is added, and set
-	// when a configuration with only this node is committed.
+	// alone is true while this node is the group's only member. To be safe, it becomes false before another node is
+	// added, and becomes true again only after the removal of all other nodes is committed.
 	alone              atomic.Bool
 	changing           atomic.Int32  // number of membership changes in progress
 	competing          atomic.Int32  // number of active Compete calls
 	staleCandidateTerm atomic.Uint64 // latest term with a candidate whose log was behind ours; see counterCampaign
 	voters             atomic.Pointer[voters]
 	failedTransfers    sync.Map // maps a node id to the term of the last failed leadership transfer to that node
-	// proposalSlot is a semaphore of size one. It is held while an entry is in flight, and during a leadership
-	// transfer.
+	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has proposed is in flight,
+	// and during a leadership transfer. So the two never overlap, and entries are proposed one at a time.
 	proposalSlot   chan struct{}
 	lastChild      *stream.Child // the last value passed to Options.Split; used only by the goroutine that applies entries
 	stored         atomic.Bool   // the replica no longer needs its parent group's state to restart; see Stored
@@ -103,8 +103,9 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 // reserve reserves journal space for a command, and fails if the disk is full.
 //
 // Commands that help to free space need no reservation, so they still work on a full disk. They use space that the
-// journal sets aside for them. That space is limited, so commands that clients can cause in any number must not use it.
-// This is why even the TTL renewal after a read (stream.OpTouch) needs a reservation.
+// journal sets aside for them. That space is limited, and clients must not be able to use it up. So a command needs a
+// reservation if clients can trigger it as often as they like. That includes the TTL renewal after a read
+// (stream.OpTouch).
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -192,7 +193,8 @@ func (e *Engine) compactMemoryLog(log *memoryLog) {
 }
 
 // waitingTransport is a transport in which a leader's request to an unreachable follower blocks until the follower is
-// reachable again, instead of failing. The engine calls Reaches to avoid such a wait, and Quit to end it.
+// reachable again, instead of failing. To avoid such a wait, the engine first asks Reaches whether the follower is
+// reachable. To end all such waits, it calls Quit.
 type waitingTransport interface {
 	Reaches(node string) bool
 	Quit() // unblocks waiting requests, and fails all further requests of a leader
@@ -324,7 +326,7 @@ func (e *Engine) campaignAlone() error {
 	return e.raft.ReloadConfig(c)
 }
 
-// OnlyVoter reports whether this node is the group's only member.
+// OnlyVoter reports whether this node is the group's only member: there is no other voter, and no learner either.
 func (e *Engine) OnlyVoter() bool {
 	f := e.raft.GetConfiguration()
 	return f.Error() == nil && onlyServer(f.Configuration(), e.options.NodeID)

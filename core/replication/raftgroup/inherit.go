@@ -15,14 +15,14 @@ import (
 
 // childSnapshots is the snapshot store of a group that was created by a split. Raft accepts an initial state only in
 // the form of a snapshot. So until the child has stored a real snapshot, this store presents the child's initial state
-// as one. That snapshot ends at the parent's log entry for the split. The initial state is in memory, and is durable
-// only as part of the parent group.
+// as one. That snapshot ends at the parent's log entry for the split. The child has the initial state only in memory.
+// After a restart, it gets that state from the parent group again.
 type childSnapshots struct {
 	raft.SnapshotStore
 	half *stream.Child // only the description of the split, without the child's streams
 }
 
-// firstID is the snapshot id under which a child's initial state is listed until it is written to disk.
+// firstID is the snapshot id that childSnapshots reports for a child's initial state while that state is not on disk.
 const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
@@ -81,9 +81,8 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 // loadChildState prepares the child of a split to start from its initial state, which is in Options.Half. It returns
 // that state, for Raft to restore. It returns nil if the group must not start from that state (see childStateOutdated).
 //
-// The state in Options.Half refers to index tables, which could never be deleted if the engine kept it. So whatever
-// loadChildState returns, it replaces the engine's Options.Half with a copy that describes the split but has no
-// streams.
+// loadChildState always replaces the engine's Options.Half with a copy that describes the split but has no streams. The
+// original refers to index tables, and these could not be deleted for as long as the engine kept it.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -152,8 +151,9 @@ func raiseTerm(stable raft.StableStore, term uint64) error {
 // were waiting for the child's first election.
 const firstSnapshotDelay = 100 * time.Millisecond
 
-// storeFirst stores a child's first snapshot. It waits for the election first, which is more urgent for clients. It
-// retries until it succeeds or the engine is closed.
+// storeFirst writes the initial state of a split's child to disk, as the child's first snapshot. It first gives the
+// child time to elect a leader, because clients are waiting for that and not for the snapshot. It retries until it
+// succeeds or the engine is closed.
 func (e *Engine) storeFirst(first *childSnapshots, state *stream.Snapshot) {
 	if id, changed := e.Leader(); id == "" {
 		select {

@@ -12,8 +12,8 @@ import (
 // TestInjectedRPCs fails when that code changes.
 type rpcInjector struct{ transport injectableTransport } // nil if the group has no other nodes
 
-// injectableTransport is a transport that accepts a local RPC as if it had arrived over the network. Inject does not
-// block.
+// injectableTransport is a transport that accepts a local RPC as if it had arrived over the network. Inject never
+// blocks, and reports whether it has queued the RPC.
 type injectableTransport interface{ Inject(raft.RPC) bool }
 
 func newRPCInjector(t Transport) rpcInjector {
@@ -29,8 +29,8 @@ func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
 	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 
-// heartbeat tells the local Raft that the leader has committed its log up to p. Without it, a follower would learn of
-// the latest commit only with the next entry, or after the commit timeout.
+// heartbeat tells the local Raft that the leader has committed its log up to p. Otherwise a follower would learn of the
+// latest commit only with the next entry, or when the leader resends its commit index after Timers.Commit.
 //
 // It injects an empty AppendEntries request. As for any such request, Raft.appendEntries checks the term, and checks
 // that the local log has the entry at p. It then commits (see the library's comment "Update the commit index").
@@ -44,8 +44,8 @@ func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 // campaign makes this node a candidate at once. It injects a TimeoutNow request, which a leader normally sends to
 // transfer its leadership (Raft.timeoutNow). After that request, Raft.runCandidate skips the pre-vote.
 //
-// A normal election would be slower. It would wait for this node's timer, and then for another follower's timer too,
-// because a follower rejects pre-votes while it still knows a leader.
+// A normal election would be slower. This node would first wait for its own heartbeat timeout. It would then have to
+// wait for another follower's timeout too, because a follower rejects pre-votes while it still knows a leader.
 //
 // The returned channel receives a value once the node is a candidate. The channel is nil if the request could not be
 // queued.

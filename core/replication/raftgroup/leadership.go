@@ -42,9 +42,10 @@ func newLeadership(changed func(bool)) *leadership {
 // follow reads Raft's notifications that this node has gained or lost the leadership, and updates l. It runs until the
 // engine is closed.
 //
-// A notification carries no term, and follow may read it late, when this node already serves in a newer term. Acting on
-// it would make the node start to serve twice in one term. So follow remembers the last term in which this node began
-// to serve, and ignores all notifications while Raft still leads in that term.
+// A notification carries no term, and follow may read it late, when this node already serves in a newer term. If follow
+// acted on such a late notification, the node would begin to serve a second time in the same term. group.Engine.Term
+// promises that this never happens. So follow remembers the last term in which this node began to serve, and ignores
+// all notifications while Raft still leads in that term.
 func (l *leadership) follow(notify <-chan bool, e *Engine) {
 	var served uint64
 	for {
@@ -247,8 +248,8 @@ func (e *Engine) Leader() (id string, changed <-chan struct{}) {
 	return k.id, k.changed
 }
 
-// LeaderReplaced returns a channel that is closed once a node other than the given one is known to be the leader.
-// Callers use it to stop waiting for the former leader's response, which may never come.
+// LeaderReplaced returns a channel that is closed once this node learns of a leader other than the node id. A caller
+// that has sent a request to that node uses the channel to stop waiting, because a former leader may never respond.
 func (e *Engine) LeaderReplaced(id string) <-chan struct{} {
 	k := e.leader.current.Load()
 	if k.last != id && k.last != "" {
@@ -268,7 +269,7 @@ func (e *Engine) Hears(within time.Duration) bool {
 
 // followLeader registers a raft.Observer for leader changes, state changes and vote requests. It handles these events
 // in the raft.Observer's filter function, because Raft calls the filter synchronously. The filter always returns false,
-// so Raft never sends an event on, and no channel is needed.
+// which tells Raft to discard the event. The observer therefore needs no channel.
 func (e *Engine) followLeader() {
 	e.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch news := o.Data.(type) {

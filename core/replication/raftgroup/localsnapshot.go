@@ -45,7 +45,8 @@ func (n *snapshotTables) add(id string, tables []stream.Table) {
 }
 
 // stored records that a snapshot is durable, and retains its index tables. It releases the tables of the snapshots that
-// the new one replaces. These are all snapshots with a smaller id, and any earlier snapshot with the same id.
+// the new one replaces. Ids sort from oldest to newest, so these are the snapshots with a smaller id. If the id was
+// used before, the snapshot that had it is replaced too.
 func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -111,8 +112,8 @@ func (e *Engine) Unsaved() (rows int) {
 	return rows
 }
 
-// Replaced returns the total size of the index tables that stay on disk only for the stored snapshot: the snapshot
-// refers to them, but the current state no longer uses them. Call Save to free that disk space.
+// Replaced returns how many bytes of disk space a call of Save would free in the stream index. That is the size of the
+// index tables that the newest snapshot on disk refers to, but that the current state no longer uses.
 func (e *Engine) Replaced() (bytes int64) {
 	e.snapshotTables.mu.Lock()
 	replaced := slices.Clone(e.snapshotTables.newest)

@@ -26,8 +26,8 @@ type aheadSender interface {
 }
 
 // aheadLog sends an entry to the followers while the leader writes it. Raft by itself stores first and sends
-// afterwards, so an append would wait for two disk writes in sequence. The commit rule is unchanged: Raft still
-// counts the leader only after its write returns, and a follower only after its response.
+// afterwards, so an append would wait for two disk writes in sequence. The commit rule is unchanged: the leader counts
+// towards the majority only after its own write has returned, and a follower only after it has responded.
 //
 // If the leader fails to store an entry that it has sent, Raft steps down. The entry is then like any uncommitted
 // entry of a former leader, and its proposer gets an unknown outcome.
@@ -90,9 +90,9 @@ func (l *memoryLog) StoreLogs(entries []*raft.Log) error {
 	return l.InmemStore.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. It also sets the log's size limit to the size of the newest snapshot, or to
-// memoryLogBytes if that is larger. The limit is updated here because Raft calls DeleteRange after each snapshot. (Raft
-// also calls it to remove conflicting entries.)
+// DeleteRange implements raft.LogStore. It also updates l.limit, the log size at which the next snapshot is requested.
+// The limit is the size of the newest snapshot, or memoryLogBytes if that is larger. The limit is updated here because
+// Raft calls DeleteRange after each snapshot. (Raft also calls it to remove conflicting entries.)
 func (l *memoryLog) DeleteRange(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var e raft.Log
@@ -160,8 +160,8 @@ func (e *Engine) recordLeaderLogEnd(index uint64) {
 	}
 }
 
-// logs builds the log store that Raft uses, by wrapping Options.Logs in several layers. base is the last entry that the
-// newest snapshot covers. The log continues after that entry.
+// logs builds the log store that Raft uses, by putting several wrappers around Options.Logs. base is the last entry
+// that the newest snapshot covers. The log continues after that entry.
 func (e *Engine) logs(base raft.Log) monotonicLog {
 	e.tail = &tailLog{
 		LogStore: e.options.Logs, snapshots: e.options.Snapshots, correct: e.correct, base: base, correcting: true,
@@ -176,9 +176,9 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 	return logs
 }
 
-// progressLog is a log store that remembers the term and index of the newest entry with commands. Engine.Position uses
-// that entry to compute the read index. progressLog records the entry before it writes it, so the entry is known by the
-// time it is committed.
+// progressLog is a log store that remembers the term and index of the newest entry with commands. Engine.Position
+// computes the read index from them. They are recorded before the entry is written to the log, so they are always
+// available once the entry is committed.
 //
 // Raft's commit index cannot serve as the read index, because it may refer to an entry without commands. Such an entry
 // never advances the applied index, so a reader could wait for it forever.

@@ -24,7 +24,8 @@ import (
 // machine is the raft.FSM of a group. It delegates to the replica. Raft calls it from one goroutine.
 type machine struct {
 	engine *Engine
-	// arrived is a snapshot that is already decoded and that the next Restore uses, or nil.
+	// arrived holds a state that is already decoded, such as a snapshot that was just received from the leader. The
+	// next Restore uses that state, instead of decoding the snapshot again. It is nil if there is none.
 	arrived atomic.Pointer[decoder]
 	// broken is the error that stopped the state machine, or nil. While it is set, the machine applies no entry,
 	// because the state is wrong. It also takes no snapshot, because a snapshot would replace the log, and only the log
@@ -219,7 +220,8 @@ func (m *machine) received(content io.Reader) (applied uint64, state *stream.Mac
 	return applied, state, err
 }
 
-// decodeSnapshot reads a local or a portable snapshot. The stream index may be nil.
+// decodeSnapshot reads a local or a portable snapshot. A local snapshot needs the stream index that holds its tables.
+// For a portable one, index may be nil.
 func decodeSnapshot(index *stream.Index, content io.Reader) (applied uint64, state *stream.Machine, err error) {
 	if err = binary.Read(content, binary.LittleEndian, &applied); err != nil {
 		return 0, nil, err
@@ -290,8 +292,8 @@ func (r *decoder) finish(cause error) error {
 // Digest is a hash of a group's replicated state. Two replicas with the same Applied index have the same Sum, unless
 // they have diverged.
 //
-// The hash is SHA-256: it is in the standard library, current processors compute it at disk speed, and operators
-// know it.
+// SHA-256 was chosen because it is in the standard library, is familiar to operators, and runs as fast as a disk on
+// current processors.
 type Digest struct {
 	Applied uint64 // index of the newest command in the state
 	Bytes   int64  // length of the hashed data, which is the group's snapshot
@@ -342,15 +344,15 @@ type stateLock struct {
 	waiters map[*indexWaiter]struct{}
 }
 
-// indexWaiter represents a caller that is blocked in stateLock.await. The field from is the applied index that the
-// caller waits for.
+// indexWaiter represents a caller that is blocked in stateLock.await. The caller waits until the applied index is at
+// least "from".
 type indexWaiter struct {
 	from uint64
 	got  chan stateSnapshot // buffered for one snapshot
 }
 
-// change calls its first function argument under the lock. That function must advance the state to the given log index,
-// and report whether it succeeded.
+// change updates the state under the lock. It does so by calling the callback "change", which must advance the state to
+// the given log index, and report whether it succeeded.
 //
 // If it succeeded, the callers of await that wait for that index or an earlier one are woken. Each of them gets a
 // snapshot of the new state.

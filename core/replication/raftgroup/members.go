@@ -78,10 +78,10 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 // Transfer makes another voter the leader. It fails at once if that voter is unreachable, because Raft would accept no
 // proposals while it waited for the voter.
 //
-// After a failed transfer, this node must start a new term before it tries the same target again. The failed transfer
-// may have left a request queued in Raft's replication to the target (Raft.leadershipTransfer), and a second transfer
-// would block behind that request. This node could not serve meanwhile, and if its leadership ended first, the transfer
-// would block forever. A new term discards the queued request.
+// Transfer never tries the same target again in a term in which a transfer to it has failed. The failed transfer may
+// have left a request queued in Raft's replication to the target (Raft.leadershipTransfer), and a second transfer would
+// block behind that request. This node could not serve meanwhile, and if its leadership ended first, the transfer would
+// block forever. A new term discards the queued request.
 //
 // So a retry for the same target takes two calls of Transfer. The first call only starts a new term, and returns an
 // error. The second call transfers the leadership.
@@ -105,7 +105,8 @@ func (e *Engine) Transfer(ctx context.Context, id string) error {
 	})
 }
 
-// transfer makes one transfer attempt in term. The caller holds e.proposalSlot.
+// transfer makes one attempt to transfer the leadership to the node id. It fails unless this node still leads in the
+// given term. The caller holds e.proposalSlot.
 func (e *Engine) transfer(id string, term uint64) error {
 	if !e.leadsIn(term) {
 		return group.ErrNoLeader
@@ -121,8 +122,9 @@ func (e *Engine) transfer(id string, term uint64) error {
 	return err
 }
 
-// beginTerm forces a new term by making this node, the leader, campaign again. It returns only when Raft has become a
-// candidate. Until then, Raft is still the leader of the old term, and could accept another entry in that term.
+// beginTerm forces a new term by making this node, the leader, campaign again. It waits until the node has become a
+// candidate, because until then the node still leads in the old term, and could accept another entry in that term. The
+// wait ends after Timers.Election at the latest.
 func (e *Engine) beginTerm() {
 	if candidate := e.injector.campaign(e.options.NodeID); candidate != nil {
 		select {
@@ -254,8 +256,9 @@ func without(list []string, id string) ([]string, bool) {
 // returns nil if it consents.
 //
 // The consent ensures that a node without a replica never becomes a voter. A node that is dropping its replica does not
-// consent. A node that has consented can drop its replica only after it is removed from the group's configuration. So
-// the consent stays valid as long as the configuration does not change. Promote ensures that in three steps:
+// consent. A node that has consented still has its replica, and can drop it only after the group's configuration has
+// changed to exclude the node. So the consent is valid for as long as the configuration stays the same. Promote makes
+// sure that the configuration does not change between the consent and the promotion:
 //  1. It finds out the log index of the newest configuration. To do so, it adds the learner a second time, which writes
 //     a configuration with the same members and returns its index.
 //  2. It asks the node for its consent.

@@ -38,12 +38,13 @@ type Options struct {
 	// Bootstrap lists the initial voters, for a group that has no state yet. Every initial voter must be given the same
 	// list.
 	Bootstrap []string
-	// Share is the set of slots that a group without state starts with. The default is all slots.
+	// Share is the set of slots that the group owns initially. It is ignored once the replicated state records the
+	// group's slots. The default is all slots.
 	Share slot.Share
 	// Half is set if the group is the child of a split, and holds the child's initial state. The child's log continues
 	// from the index that the split has in the parent's log. The state is used only while the child has no snapshot.
 	Half *stream.Child
-	// Split is called after each split of this group, with the child's initial state. This group keeps that state until
+	// Split is called after each split of this group, with the child's initial state. The parent keeps that state until
 	// all of the child's voters have stored it. If the node restarts in that time, Split is called again. It runs on
 	// the goroutine that applies entries, and must not block. It may be nil if groups are never split.
 	Split func(*stream.Child)
@@ -150,8 +151,8 @@ func newLogger(to *slog.Logger) hclog.Logger {
 	})
 }
 
-// unreachablePeerMessages lists the messages that Raft logs for every group and attempt while a node is unreachable.
-// They are demoted to debug level, because the transport logs the outage once.
+// unreachablePeerMessages lists the messages that Raft logs while a node is unreachable. Each group repeats them on
+// every retry. They are demoted to debug level, because the transport logs the outage once.
 func unreachablePeerMessages() []string {
 	return []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC",
 		"failed to make requestPreVote RPC", "failed to pipeline appendEntries", "failed to start pipeline replication",
@@ -196,17 +197,16 @@ func singleVoterTimers() Timers {
 }
 
 // heartbeatPerGroup is how much each group of a cluster adds to the heartbeat timeout (see TimersFor). Raft sends each
-// follower about 7 heartbeats per timeout. So the more groups there are, the less often each group sends heartbeats,
-// and the total rate stays bounded. With two followers per group, the bound for the whole cluster is about 2*7
-// heartbeats per 10 ms, or 1400 a second. That costs a few percent of a core.
+// follower about 7 heartbeats per timeout. The timeout grows in proportion to the number of groups, so the cluster's
+// total heartbeat rate stays bounded. With n groups of two followers each, the cluster sends about n*2*7 heartbeats per
+// n*10 ms, which is 1400 a second. That costs a few percent of a core.
 const heartbeatPerGroup = 10 * time.Millisecond
 
 // TimersFor returns the Raft timers for a cluster that was created with the given number of groups.
 //
 // More groups get longer timers. Raft sends 5 to 10 heartbeats per Timers.Heartbeat to each follower of each group, so
-// with fixed timers, the cost of idle groups would grow with their number. Long timers are acceptable, because little
-// waits for them: core/replication/election replaces failed leaders sooner, and Advance tells followers of commits at
-// once.
+// with fixed timers, the cost of idle groups would grow with their number. Long timers rarely delay anything:
+// core/replication/election replaces a failed leader before they fire, and Advance tells followers of commits at once.
 //
 // The argument must not include the groups that splits created later. All nodes must use the same timers, no matter
 // when they started: a follower with short timers would time out between the heartbeats of a leader with long timers.
@@ -221,7 +221,7 @@ func TimersFor(groups int) Timers {
 	}
 }
 
-// Contact returns the longest normal interval between two heartbeats at a follower. Raft waits at most a fifth of
-// t.Heartbeat between two heartbeats. Contact adds a margin, because a heartbeat may queue behind those of other
-// groups.
+// Contact returns the longest time that a follower normally waits for its leader's next heartbeat. The leader waits at
+// most a fifth of t.Heartbeat between two heartbeats. Contact adds a margin, because a heartbeat may queue behind those
+// of other groups.
 func (t Timers) Contact() time.Duration { return t.Heartbeat/5 + 250*time.Millisecond }

@@ -133,7 +133,8 @@ func (t *checkedTransport) Close() error {
 	return nil
 }
 
-// checkedPipeline is a pipeline of a checkedTransport.
+// checkedPipeline wraps an AppendEntries pipeline, so that pipelined requests get the same check as other requests (see
+// checkedTransport.check).
 type checkedPipeline struct {
 	raft.AppendPipeline
 	transport *checkedTransport

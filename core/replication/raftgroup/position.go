@@ -39,8 +39,8 @@ func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (grou
 	return p, e.confirm(ctx, p.Term, others, need)
 }
 
-// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if no further voter has to be asked, because
-// this node and the given voter already form a majority.
+// TryReadIndex is like ReadIndex, but never asks other nodes, and so never blocks. It succeeds only if this leader and
+// the requesting follower (voter) are a majority by themselves.
 func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok bool) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -52,9 +52,9 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 
 // Position returns this node's term, commit index and read index, and whether this node is the leader.
 //
-// On the leader, the commit index refers to an entry of the returned term, because a leader commits such an entry
-// before it serves. A later leader could advance the commit index while Position runs, so Position checks the term
-// again at the end.
+// On the leader, the entry at the commit index always has the returned term, because a leader commits an entry of its
+// own term before it serves. A later leader could advance the commit index while Position runs, so Position checks the
+// term again at the end.
 //
 // The read index is the index of the last committed entry with commands, even if this node has not applied that entry
 // yet. A follower may have applied it already and shown it to readers, so later reads must see it too. Entries are
@@ -86,16 +86,17 @@ func (e *Engine) LogEnd() End {
 // CurrentTerm returns the newest term that this node knows of, even if that term has no leader.
 func (e *Engine) CurrentTerm() uint64 { return e.raft.CurrentTerm() }
 
-// Idle reports whether the commit index in p is the leader's last index. If so, no entry is in flight that would carry
-// the commit index to the followers.
+// Idle reports whether the leader's log ends at the commit index in p, so that no entry is in flight. Followers
+// normally learn the commit index along with the next entry. An idle leader has no such entry, and so sends a commit
+// notice.
 func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Commit }
 
-// Applied is the index of the last command applied here.
+// Applied returns the applied index: the log index of the last entry with commands that this replica has applied.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
 // Published reports which log entries have had their events passed to the group.Observer. All three results are log
-// indexes. The observer has the events of all entries after restored, up to and including applied. It has no events of
-// any entry after begun.
+// indexes. The observer has received the events of every entry in (restored, applied]. It may have received those of
+// entries in (applied, begun], and has received none of later entries.
 //   - restored is the applied index of the last snapshot that replaced the state. The entries in that snapshot produced
 //     no events on this node.
 //   - begun is the last entry that this node has begun to apply.
@@ -256,9 +257,9 @@ type pendingCommit struct {
 	delay  time.Duration // until the next retry; 0 while none is scheduled
 }
 
-// initialRetryDelay is the delay before the first retry in several retry loops. In retryCommit and keepCorrecting, the
-// delay then doubles until it reaches Timers.Commit, which is the interval at which Raft itself resends the commit
-// index.
+// initialRetryDelay is the delay before the first retry in LeadFirst, retryCommit and keepCorrecting. The last two
+// double the delay after each failure, up to Timers.Commit. That is the interval at which Raft itself resends the
+// commit index.
 const initialRetryDelay = 2 * time.Millisecond
 
 // Advance passes the leader's commit position to this node's Raft as an empty AppendEntries request, which Raft
@@ -283,7 +284,8 @@ func (e *Engine) Advance(leader string, p group.Position) {
 }
 
 // retryCommit tries again to pass the commit position in e.pending to Raft. After a failure, it schedules another try
-// with twice the delay. It gives up when the delay reaches Timers.Commit.
+// with twice the delay. It gives up when the delay reaches Timers.Commit, because the leader resends its commit index
+// at that interval anyway.
 func (e *Engine) retryCommit() {
 	f := &e.pending
 	f.mu.Lock()
@@ -296,7 +298,8 @@ func (e *Engine) retryCommit() {
 	time.AfterFunc(f.delay, e.retryCommit)
 }
 
-// injectCommit passes p to Raft if the local log has reached it. It returns false if the caller should retry.
+// injectCommit tells the local Raft that the leader has committed its log up to p. It returns false if the caller
+// should retry: either the local log has not reached p yet, or Raft's queue is full.
 func (e *Engine) injectCommit(leader string, p group.Position) bool {
 	if e.injector.transport == nil || e.raft.CommitIndex() >= p.Commit {
 		return true

@@ -29,9 +29,10 @@ func (e End) max(o End) End {
 // releasedKey is the key of the release position in Raft's stable store, next to Raft's own keys.
 const releasedKey = "Released"
 
-// Release durably records that the node is dropping this replica, by storing a release position. That is the given
-// position, which comes from MayRelease, or the replica's last entry if that is later. If the node opens a new replica
-// on the same stores, that replica does not vote for a candidate whose log ends before the release position.
+// Release durably records that the node is dropping this replica, by storing a release position. The argument comes
+// from MayRelease. Release stores either the argument or the replica's last entry, whichever is later. If the node
+// opens a new replica on the same stores, that replica does not vote for a candidate whose log ends before the release
+// position.
 //
 // After Release, the caller deletes the log and the snapshots. It must keep the stable store, including Raft's term and
 // vote.
@@ -68,8 +69,8 @@ func releasedAt(stable raft.StableStore) (at End, err error) {
 // its preceding snapshot cannot be opened.
 func Clear(logs raft.LogStore) error { return clearLog(logs) }
 
-// Forget does the work of Release and Clear for a group that cannot be opened: it records the end of the log as the
-// release position, and deletes the log.
+// Forget drops the replica of a group that cannot be opened, and so has no Engine on which to call Release. It stores
+// the replica's last entry as the release position, unless a later one is stored. It then deletes the log, like Clear.
 func Forget(o *Options) error {
 	at, err := releasedAt(o.Stable)
 	if err != nil {
@@ -198,8 +199,9 @@ func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, 
 }
 
 // LogEnd is like Engine.LogEnd, but for a group that is not open. It returns this node's current term, read from the
-// stable store, and the index of the last stored entry (but see firstKey for the child of a split). If the node's
-// release position is later than that, LogEnd returns the release position instead. o.Snapshots may be nil.
+// stable store, and the index of the last stored entry. For the child of a split, the index is at least that of the
+// split (see firstKey). If the node's release position is later than that, LogEnd returns the release position instead.
+// o.Snapshots may be nil.
 func LogEnd(o *Options) (known End, err error) {
 	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err
@@ -241,8 +243,8 @@ func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 		return err == nil && entry.Term != committed.Term, err
 	}
 	// The log has no entry at that index. So the log either ends before the index, which is a mismatch, or begins after
-	// it, which is not. The first index tells the two apart. Read it only after the lookup: compaction may have just
-	// removed the entry, and an older first index would then suggest a mismatch.
+	// it, which is not. The first index tells the two apart. It must be read after the lookup, because compaction may
+	// have just removed the entry. A first index from before that compaction would wrongly indicate a mismatch.
 	first, err := logs.FirstIndex()
 	return first != 0 && first <= committed.Index, err
 }

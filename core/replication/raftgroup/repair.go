@@ -45,8 +45,8 @@ type Repair struct {
 var errRepairing = errors.New("the replica is repairing its index")
 
 // repairPause cancels requests for a Raft snapshot while the stream index is being repaired. A repair blocks the state
-// machine, so Engine.snapshot would block until the repair ends. That would delay the snapshots of other groups too,
-// because the same callers take them.
+// machine, so Engine.snapshot would block until the repair ends. The goroutine that requested the snapshot also
+// requests those of other groups, so they would be delayed too.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool
@@ -171,7 +171,8 @@ func (m *machine) drop(index uint64) {
 // Heal reports whether the replica's stream index needs a repair. It does not repair the index itself: a repair runs
 // only when Raft delivers a committed log entry. So if Heal returns true, the caller should propose a command.
 //
-// Heal has one side effect. If this node is the leader and its repair has failed, Heal starts a leadership transfer.
+// Heal has one side effect. If this node is the leader and its repair has failed, Heal starts a leadership transfer, so
+// that an intact replica can lead.
 func (e *Engine) Heal() (damaged bool) {
 	dropping := e.dropping.Load()
 	if dropping && e.raft.State() == raft.Leader {

@@ -30,7 +30,7 @@ type Replayed struct {
 	// entry is committed. An entry without commands, such as a membership change, may be appended without that wait. So
 	// if one follows the last commands, it does not prove that they were committed.
 	Last map[stream.Name]uint64
-	// Committed is the index of the last command that is known to be committed.
+	// Committed is the log index of the last entry with commands that is known to be committed.
 	Committed uint64
 	// Children holds the initial states of the groups that were split from this one.
 	Children []*stream.Child
@@ -91,8 +91,8 @@ func ReplayWith(
 	return r, damage
 }
 
-// replayLog applies to r the log entries that follow r.End. At the first unreadable entry, it stops, and returns r
-// together with the error. It returns nil instead of r if there is no usable state.
+// replayLog applies the log entries that r does not include yet, which are those after r.End. At the first unreadable
+// entry, it stops, and returns r together with the error. It returns nil instead of r if there is no usable state.
 func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, error) {
 	last, err := logs.LastIndex()
 	if err != nil {

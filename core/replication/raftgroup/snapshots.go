@@ -134,7 +134,8 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 // sign is that the leader has sent that snapshot more times than it has followers. The send that is in progress still
 // uses the old snapshot.
 //
-// A follower can neither install the leader's snapshot nor append entries after it if both of these hold:
+// A follower is stuck if both of the following hold. It can then neither install the leader's snapshot, nor append the
+// entries after that snapshot.
 //   - The follower already has a later snapshot, from a former leader.
 //   - The follower's log no longer has the last entry that the leader's snapshot covers.
 //
@@ -215,7 +216,8 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 	return len(newest) > 0 && newest[0].Index >= index
 }
 
-// incomingSnapshot is the sink to which Raft writes a snapshot. It handles two kinds of snapshots:
+// incomingSnapshot is the sink to which Raft writes a snapshot. Despite its name, it handles this node's own snapshots
+// as well as the leader's:
 //   - A snapshot that this node takes itself is written unchanged. For this kind, stateSnapshot.Persist sets
 //     incomingSnapshot.own to true.
 //   - A snapshot from the leader is decoded as it arrives. Close then stores it as a local snapshot.

@@ -68,9 +68,9 @@ func (l *tailLog) LastIndex() (uint64, error) {
 // GetLog implements raft.LogStore. It can also return the entry just before the log, which is the last entry of the
 // snapshot. That entry is usually a placeholder with only an index and a term (see snapshotEntry).
 //
-// A follower's Raft needs that entry to validate an AppendEntries request that continues right after the snapshot.
-// Unless the log is empty, Raft looks for the entry only in the log. So without the placeholder, Raft would reject such
-// requests forever.
+// A follower's Raft needs that entry to validate an AppendEntries request that continues right after the snapshot. Raft
+// consults the snapshot only if no entry follows it. Otherwise Raft looks for the entry in the log. So without the
+// placeholder, Raft would reject such requests forever.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
 	if l.visible(index) {
@@ -96,8 +96,8 @@ func (l *tailLog) visible(index uint64) bool {
 	return !l.obsolete && (l.truncatedAt == 0 || index < l.truncatedAt)
 }
 
-// truncationIndex returns the truncation point, which is the index after the real end of the log. It returns 0 while
-// the last index that Raft has cached is correct.
+// truncationIndex returns 0 while the last index that Raft has cached is correct. Otherwise it returns the truncation
+// point: the index of the log's real last entry, plus one (see tailLog).
 func (l *tailLog) truncationIndex() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,8 +136,8 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	return failed
 }
 
-// deleteLimit returns the last index that DeleteRange must delete when Raft asks for the range [from, to]. The result
-// may be greater than to. There are two cases:
+// deleteLimit returns the last index that DeleteRange must delete when Raft asks for the range [from, to]. Whether it
+// extends the range depends on what Raft is doing:
 //   - Raft deletes the end of the log, or a whole log that a snapshot replaces. The range is extended to the last
 //     stored entry, because a failed write may have left entries that Raft does not know of.
 //   - Raft deletes the start of the log to compact it. The range is never extended, even if it covers all entries that
@@ -242,7 +242,7 @@ var (
 
 // correct starts a goroutine that corrects the last index and term that Raft has cached, by injecting an RPC with the
 // real end of the log. The goroutine retries until Raft accepts the correction, or a successful append makes it
-// unnecessary. This needs no disk space.
+// unnecessary. A correction writes nothing, so it also works on a full disk.
 func (e *Engine) correct() {
 	if e.injector.transport != nil {
 		e.tail.startCorrection(func() { e.done.Go(e.keepCorrecting) })
@@ -263,8 +263,9 @@ func (e *Engine) keepCorrecting() {
 	}
 }
 
-// correctOnce injects one correction and waits for Raft's response. Raft ignores the correction if its term has
-// changed meanwhile, so the caller must check whether it took effect.
+// correctOnce makes one attempt to correct the last index that Raft has cached (see rpcInjector.logEnd), and waits for
+// Raft's response. A nil error does not mean success: Raft ignores the request if Raft's term has changed meanwhile.
+// The caller must check with correctionDone.
 func (e *Engine) correctOnce() error {
 	end, err := e.tail.end()
 	if err != nil {
@@ -283,8 +284,8 @@ func (e *Engine) correctOnce() error {
 	}
 }
 
-// startCorrection calls the given function to start the correction goroutine, unless that is already running or the log
-// is closed.
+// startCorrection calls start, which must start the goroutine that corrects Raft's cached last index (see
+// Engine.correct). It does nothing if that goroutine is already running, or if the log is closed.
 func (l *tailLog) startCorrection(start func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -294,8 +295,8 @@ func (l *tailLog) startCorrection(start func()) {
 	}
 }
 
-// open allows corrections of Raft's cached last index, and starts one if the index is already wrong. Call it once Raft
-// has started.
+// open must be called once Raft has started. Until then, Engine.correct does nothing. If the last index that Raft has
+// cached is already wrong, open starts the correction.
 func (l *tailLog) open() {
 	l.mu.Lock()
 	l.correcting = false
@@ -306,7 +307,7 @@ func (l *tailLog) open() {
 	}
 }
 
-// close prevents further correction goroutines from starting.
+// close keeps Engine.correct from starting any more goroutines.
 func (l *tailLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -331,9 +332,9 @@ func (l *tailLog) end() (raft.Log, error) {
 	return end, err
 }
 
-// applyCorrection is the log's part in correcting the last index that Raft has cached. The correction is an injected
-// request (see rpcInjector.logEnd) that names the last entry of the log. applyCorrection checks that this entry, end,
-// is still the last one, and then clears the truncation point. It runs on Raft's main loop, so no write is concurrent.
+// applyCorrection handles the StoreLogs call that Raft makes for the request from rpcInjector.logEnd. If the call
+// succeeds, Raft caches the entry "end" as the last one of the log. So applyCorrection fails unless that entry is still
+// the last one. On success, it clears the truncation point. It runs on Raft's main loop, so no write is concurrent.
 //
 // A failed write may have left entries from the truncation point on. tailLog now stops hiding them. That is harmless:
 // they are beyond Raft's corrected last index, so Raft ignores them, and later overwrites them.

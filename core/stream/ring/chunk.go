@@ -28,7 +28,8 @@ func (c *chunk) sparse(from uint64) bool {
 	return cap(c.data)-used > cap(c.data)/8
 }
 
-// copyFrom returns a copy of the chunk without the bytes before the given position. The copy has no spare capacity.
+// copyFrom returns a new chunk with the bytes of c from the given stream position on. The new chunk has no spare
+// capacity.
 func (c *chunk) copyFrom(from uint64) chunk {
 	skip := uint32(max(from, c.start) - c.start)
 	tight := newChunk(c.start+uint64(skip), len(c.data)-int(skip))

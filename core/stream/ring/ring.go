@@ -113,9 +113,9 @@ func (b *Buffer) Shrunk() Buffer {
 	return shrunk
 }
 
-// Clone returns a buffer with the same content. Calling Drop or Append on one buffer does not change the content of the
-// other. But only one of the two may be appended to, because Clone copies no bytes, and both share the spare capacity
-// of the last chunk.
+// Clone returns a buffer with the same content. It copies no bytes, so the two buffers share the spare capacity of the
+// last chunk. Only one of them may therefore be appended to. As long as that rule is kept, Append and Drop on one
+// buffer do not change the content of the other.
 func (b *Buffer) Clone() Buffer {
 	c := *b
 	c.chunks = append([]chunk(nil), b.chunks...)

@@ -43,8 +43,8 @@ func (s *Set) UnmarshalJSON(payload []byte) (err error) {
 }
 
 // find returns the value of a claim. A dot in the name may be part of a key, or may separate the keys of nested
-// objects. A key that equals the whole name takes precedence. Otherwise the name is split at the first dot that leads
-// to a value.
+// objects. So "a.b" matches both {"a.b": 1} and {"a": {"b": 1}}. find first tries the whole name as a key. Then it
+// tries splitting the name at each dot, from left to right, and returns the first value that it finds.
 func find(object map[string]any, name string) (any, bool) {
 	if value, found := object[name]; found {
 		return value, true
@@ -109,8 +109,8 @@ func (s Set) Members(name string) []string {
 	return members
 }
 
-// Has reports whether a claim equals the given value, or is a list that contains it. For a claim with scopes, the given
-// value may name several scopes, and the claim must have all of them.
+// Has reports whether a claim equals the given value, or is a list that contains it. If the claim holds OAuth scopes
+// (see isScope), the value may list several scopes, separated by spaces. The claim must then have all of them.
 func (s Set) Has(name, value string) bool {
 	members, wanted := s.Members(name), []string{value}
 	if scopes := words(value); isScope(name) && len(scopes) > 0 {
@@ -154,9 +154,10 @@ func decimal(number string) string {
 	return exact.FloatString(digits)
 }
 
-// millisecondsFrom is the lowest timestamp that is rejected as having been written in milliseconds instead of seconds.
-// The value separates the two units safely. As milliseconds it is in the year 2001, so every current time in
-// milliseconds is above it. As seconds it is in the year 33658, so even an expiry in the year 9999 is below it.
+// millisecondsFrom detects a time claim that was wrongly written in milliseconds instead of seconds. A claim with this
+// value or a higher one is rejected. The value separates the two units safely:
+//   - As milliseconds it is in the year 2001, so every current time in milliseconds is above it.
+//   - As seconds it is in the year 33658, so even an expiry in the year 9999 is below it.
 const millisecondsFrom = 1e12
 
 var errNoExpiry = errors.New("lacks the claim exp")

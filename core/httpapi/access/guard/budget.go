@@ -19,15 +19,17 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// account identifies a budget by its [[limit]] rule, client and bucket. (A budget counts usage against such a rule.)
-// Clients are identified by subject, so several tokens of one subject share an account.
+// account is the key under which usage is counted against a [[limit]] rule of the policy file. It consists of the rule,
+// the client and the bucket. The usage itself is in the account's budget.
+//
+// A client is identified by its subject and not by its token, so all tokens of one subject share an account.
 type account struct {
 	rule   *limitRule
 	holder policy.Identity // zero for a shared limit
 	bucket string          // "" for all buckets together
 }
 
-// budget tracks one account's use of a limit. The lock of its shard protects it.
+// budget tracks how much of a limit one account is using. The mutex of its budgetShard protects its fields.
 type budget struct {
 	shard    *budgetShard
 	limit    *policy.Limit // the limit that rate is configured for
@@ -62,7 +64,8 @@ func (b *budget) spent(now time.Time) float64 {
 	return 1 - b.rate.TokensAt(now)/float64(b.rate.Burst())
 }
 
-// entry records what one request has been charged to one budget, so that the charge can be released or refunded.
+// entry is a charge: what one request uses of one budget. When the request ends, release gives back its concurrency
+// slot and its followed streams. If the request is refused, entries.refund also gives back its rate limiter token.
 type entry struct {
 	budget   *budget
 	reserved *rate.Reservation // nil without a rate
@@ -76,8 +79,8 @@ func (e entry) release() {
 	e.budget.followed -= e.followed
 }
 
-// follow changes the number of followed streams. If the new number would exceed the limit, it changes nothing and
-// returns that limit. Otherwise it returns 0.
+// follow sets the number of streams that the request follows, and returns 0. The budget limits the total for all of its
+// requests. If the new number would take that total over the limit, follow changes nothing and returns the limit.
 func (e *entry) follow(streams int) (exceeded int) {
 	b := e.budget
 	b.shard.Lock()
@@ -90,7 +93,7 @@ func (e *entry) follow(streams int) (exceeded int) {
 	return 0
 }
 
-// entries lists what one request has been charged, with one entry for each limit that applies to the request.
+// entries holds all charges of one request: one for each limit that applies to the request.
 type entries []entry
 
 func (all entries) release() {
@@ -118,15 +121,15 @@ const (
 	// evicted; the server's limits on connections and live reads bound their number.
 	maxBudgets = 100_000
 
-	// evictionSample is how many budgets an eviction compares.
+	// evictionSample is the maximum number of idle budgets that budgetShard.evict examines to choose one to delete.
 	evictionSample = 16
 
 	// retryConcurrent is the Retry-After for a request that exceeded a concurrency limit.
 	retryConcurrent = time.Second
 )
 
-// budgets holds the budget of every account. The budgets survive Guard.Reset, so reloading the rules does not erase the
-// clients' recorded usage.
+// budgets records how much of its limits each client is using, in one budget per account. It survives Guard.Reset, so
+// reloading the rules does not erase that usage.
 type budgets struct {
 	seed   maphash.Seed
 	shards [shards]budgetShard
@@ -145,8 +148,11 @@ func newBudgets() *budgets {
 	return all
 }
 
-// acquire charges a request to all of the client's accounts that apply to the bucket of the named resource. If one
-// account is exhausted, it charges none. The caller releases the entries when the request has ended.
+// acquire counts a request against the client's limits. The name is that of the requested resource; accounts that are
+// limited to another bucket are skipped.
+//
+// If any of the limits is reached, acquire charges nothing and returns an *access.Throttled. Otherwise it returns the
+// charges, which the caller must release when the request has ended.
 func (all *budgets) acquire(accounts []account, name string, clock func() time.Time) (entries, error) {
 	if len(accounts) == 0 {
 		return nil, nil
@@ -210,9 +216,11 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 	return e, 0
 }
 
-// evict deletes one budget to make room for a new one, and reports whether it found one. It considers a sample of the
-// budgets that have no request in progress. Deleting a budget resets its rate limiter, so evict picks the one that has
-// used the least of its burst.
+// evict deletes one budget to make room for a new one, and reports whether it did. It chooses from a sample of the
+// budgets that have no request in progress.
+//
+// A client whose budget is deleted starts again with a full burst of requests. To give away as little as possible,
+// evict chooses the budget that has used the least of its burst.
 func (s *budgetShard) evict(now time.Time) bool {
 	var victim account
 	least, seen := math.Inf(1), 0
@@ -231,8 +239,8 @@ func (s *budgetShard) evict(now time.Time) bool {
 	return victim.rule != nil
 }
 
-// retain updates the budgets after a reload of the policy file. It deletes the budgets of rules that no longer exist,
-// and applies the new limits to the other budgets.
+// retain brings the budgets in line with the rules of a reloaded policy file. If a budget's rule is still in the file,
+// the budget gets that rule's new limits. Otherwise the budget is deleted.
 func (all *budgets) retain(rules limitRules, now time.Time) {
 	for i := range all.shards {
 		s := &all.shards[i]
@@ -257,9 +265,9 @@ type limitRule struct {
 	limit    atomic.Pointer[policy.Limit] // the rule's values in the newest policy file
 }
 
-// limitRules maps each parsed [[limit]] rule of the current policy file to its limitRule, the identity under which
-// usage is recorded. Reloading the file creates new *policy.Limit keys, but a rule that is still in the file keeps its
-// limitRule.
+// limitRules maps each [[limit]] rule of the current policy file to the limitRule under which its usage is recorded. A
+// reload parses the file again, so all keys change. A rule that is still in the file keeps its value, and thus its
+// recorded usage.
 type limitRules map[*policy.Limit]*limitRule
 
 func selectorOf(l *policy.Limit) string {
@@ -269,9 +277,11 @@ func selectorOf(l *policy.Limit) string {
 // inherit builds the limitRules for a reloaded policy file. Clients' usage is recorded per limitRule, so inherit reuses
 // old limitRules to preserve that usage.
 //
-// A new rule reuses the limitRule of an old rule that applies to the same clients and bucket. If several old rules
-// qualify, inherit prefers one with the same values (sameNumbers), and then one that limits the same quantities
-// (sameKind).
+// A rule in the new file gets the limitRule of an old rule that applies to the same clients and bucket. If there are
+// several such old rules, inherit chooses in this order:
+//  1. One with the same values (sameNumbers).
+//  2. One that limits the same quantities, such as rate or concurrency (sameKind).
+//  3. Any of them.
 func (old limitRules) inherit(limits []*policy.Limit) limitRules {
 	free := make(map[string][]*limitRule)
 	for _, rule := range slices.SortedFunc(maps.Values(old), func(a, b *limitRule) int { return cmp.Compare(a.position, b.position) }) {
@@ -309,7 +319,8 @@ func sameKind(a, b *policy.Limit) bool {
 	return (a.Rate > 0) == (b.Rate > 0) && (a.Concurrent > 0) == (b.Concurrent > 0) && (a.Followed > 0) == (b.Followed > 0)
 }
 
-// accounts returns the accounts of a principal. A nil principal is a client without a credential.
+// accounts returns one account for each [[limit]] rule that applies to a principal. Pass nil for a client without a
+// credential.
 func (s *state) accounts(p *policy.Principal) (accounts []account) {
 	for _, l := range s.rules.Limits(p) {
 		a := account{rule: s.limits[l], bucket: l.BucketOf(p)}
@@ -342,7 +353,8 @@ func newRefusals(log *slog.Logger) refusals {
 // maxLoggedName limits the bytes of a client-chosen name in a log line.
 const maxLoggedName = 200
 
-// record counts a refusal, logs it within the rate limit, and returns err.
+// record counts a refused request and returns err unchanged. It also logs the refusal, unless too many have been logged
+// recently (see logsPerSecond).
 func (r *refusals) record(subject string, op access.Operation, name string, err error) error {
 	r.total.Add(1)
 	if !r.allowed.Allow() {

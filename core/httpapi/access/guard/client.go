@@ -13,7 +13,8 @@ import (
 	"ursula/core/httpapi/access/policy"
 )
 
-// client is the cached identity, permissions and accounts of a credential's holder.
+// client describes the holder of a credential: who it is, what it may do, and which limits apply to it (see account).
+// It is cached, so that the credential need not be verified for each request.
 type client struct {
 	subject  string
 	name     string    // the value for access.Grant.Client
@@ -24,8 +25,8 @@ type client struct {
 
 func (c *client) expired(now time.Time) bool { return !c.until.IsZero() && !now.Before(c.until) }
 
-// client returns the permissions and limit accounts that the current rules give to a principal. A nil principal is a
-// client without a credential.
+// client builds the client value for a principal: it looks up which permissions and which limits the current rules give
+// to the principal. Pass nil for a client without a credential.
 func (s *state) client(p *policy.Principal) *client {
 	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
 	if p != nil {
@@ -38,8 +39,9 @@ func (s *state) client(p *policy.Principal) *client {
 // maxCredential is the size of the longest credential that is accepted.
 const maxCredential = 16 << 10
 
-// identify returns the client that sent a request. Errors are *access.Unauthenticated, or wrap
-// an *access.Throttled or access.ErrUnverifiable.
+// identify authenticates a request, and returns the client that sent it. If the credential is missing or invalid, the
+// error is an *access.Unauthenticated. If it cannot be checked now, the error wraps either an *access.Throttled or
+// access.ErrUnverifiable.
 func (g *Guard) identify(s *state, r *http.Request) (*client, error) {
 	credential := access.Credential(r)
 	if credential == "" {
@@ -101,7 +103,7 @@ const (
 	perShard = 256
 )
 
-// clients finds clients by the hashes of their credentials.
+// clients is the cache of authenticated clients. It maps the hash of a credential to the client that holds it.
 type clients [shards]struct {
 	sync.RWMutex
 	of map[[sha256.Size]byte]*client

@@ -1,9 +1,11 @@
 // Package guard is the access.Policy of a server with authentication. It authenticates a request, applies the rules of
 // package policy, and enforces each client's limits.
 //
-// An authenticated client is cached until its credential expires or Reset is called. Reset must be called after each
-// change to the rules or to the credentials that the authenticators accept. A request with a known credential costs a
-// hash and two look-ups. Reset keeps each client's usage of its limits, and authorizes the reads in progress again.
+// An authenticated client is cached until its credential expires or Reset is called. So a request with a known
+// credential costs only a hash and two look-ups.
+//
+// Reset must be called after each change to the rules, or to the credentials that the authenticators accept. It checks
+// again whether the reads in progress are allowed. It does not erase how much of its limits each client has used.
 package guard
 
 import (
@@ -47,8 +49,8 @@ type Guard struct {
 	reset    sync.Mutex // serializes Reset, because policy files and keys are reloaded independently
 }
 
-// state holds the current rules, and the cached clients that were authenticated under them. Guard.Reset replaces the
-// whole state.
+// state holds everything that depends on the current access rules: the rules themselves, and the cache of authenticated
+// clients with their permissions. Guard.Reset replaces it as a whole.
 type state struct {
 	generation uint64 // counts the calls of Reset
 	rules      *policy.Rules
@@ -127,8 +129,11 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	return grant, nil
 }
 
-// grantFollowing sets the Watch, Notify and Follow functions of a grant, as far as they apply. It is for a request that
-// follows many streams on one SSE connection, either by a list or by a prefix.
+// grantFollowing completes the grant for a request that follows many streams on one SSE connection. The request selects
+// the streams either by a list or by a prefix. grantFollowing sets these fields:
+//   - Grant.Watch, if the request has a credential;
+//   - Grant.Notify, if the request has a list;
+//   - Grant.Follow, always.
 func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p permit, acquired entries) {
 	if p.credential != "" {
 		grant.Watch = g.leases.watch(s, p)
@@ -144,8 +149,9 @@ func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p per
 	}
 }
 
-// publicReader returns the client whose limits a read of a public stream counts against. That is the holder of the
-// request's credential. If the credential is missing or invalid, the read is still allowed and counts as anonymous.
+// publicReader decides whose limits apply to a read of a public stream. If the request has a valid credential, it
+// returns that credential's client. Otherwise it returns the anonymous client, because a public read is allowed even
+// with a missing or invalid credential.
 func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
 	if credential := access.Credential(r); credential != "" {
 		if who, err := g.clientOf(s, credential, now); err == nil {
@@ -168,8 +174,8 @@ func (g *Guard) inPublicBucket(name string) bool {
 	return g.options.IsPublic != nil && g.options.IsPublic(bucket)
 }
 
-// isVisibleToAll reports whether even a client without a credential may know that the named stream exists, because the
-// stream is public. A refused write to such a stream gets 403 instead of 404.
+// isVisibleToAll reports whether the named stream's existence is no secret, because even a client without a credential
+// has some access to it. There is then no reason to hide the stream, so a refused request gets 403 instead of 404.
 func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool {
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }
@@ -193,9 +199,9 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
 }
 
-// subscriptions is the path prefix of subscription requests. isSnapshotOrTrim uses it to tell them apart from the PUT
-// of a stream snapshot, which it recognizes by the operation access.Append. A PUT that creates a subscription can be
-// checked for that operation too, if the subscription is to append its wakes to a stream.
+// subscriptions is the path prefix of subscription requests. isSnapshotOrTrim needs it, because two kinds of PUT
+// request are checked for access.Append: one that publishes a stream snapshot, and one that creates a subscription
+// which appends its wakes to a stream. Only the path tells them apart.
 const subscriptions = "/v1/stream/__ds/subscriptions/"
 
 // isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. Both are PUT requests. A
@@ -217,8 +223,9 @@ func isKeySet(r *http.Request, name string) bool {
 	return strings.HasSuffix(name, "/__ds/jwks.json") && (r.Method == http.MethodGet || r.Method == http.MethodHead)
 }
 
-// hasWakeToken reports whether the request is a subscription's ack, callback or release. These carry the token that was
-// issued with the subscription's wake, which their handler checks.
+// hasWakeToken reports whether a subscription request is an ack, a callback or a release. A worker authenticates these
+// with the token that it received in the wake. hasWakeToken does not look at that token; the request's handler checks
+// it.
 func hasWakeToken(r *http.Request, name string) bool {
 	action := name[strings.LastIndexByte(name, '/')+1:]
 	return r.Method == http.MethodPost && (action == "ack" || action == "callback" || action == "release")

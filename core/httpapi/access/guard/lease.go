@@ -14,10 +14,9 @@ const (
 	// sweepPeriod is the time between two checks of all reads in progress.
 	sweepPeriod = time.Second
 
-	// maxUnverified limits how long a read may continue while its credential waits to be verified again after a
-	// Guard.Reset. The limit is a number of periodic checks, one per sweepPeriod. After that the read is ended, and the
-	// client's next request is authorized from scratch. Without this limit, a slow identity provider would delay every
-	// revocation.
+	// maxUnverified is for how many sweeps (one per sweepPeriod) a read may continue after a Guard.Reset while its
+	// credential has not been verified again. After that the read is ended, and the client's next request is authorized
+	// from scratch. Without this limit, a slow identity provider would delay every revocation.
 	maxUnverified = 4
 )
 
@@ -45,7 +44,8 @@ type lease struct {
 	called  time.Time // when the callback was last called
 }
 
-// verdict says whether a credential permits a read, under one version of the rules and credentials (state.generation).
+// verdict is the result of checking whether a credential permits a read. Its generation field is the version of the
+// rules and credentials that the check used (see state.generation).
 type verdict struct {
 	generation uint64
 	allowed    bool
@@ -64,7 +64,8 @@ type leases struct {
 	armed bool // a sweep is due or running
 }
 
-// watch returns the function for access.Grant.Watch, for a read that was allowed under state s.
+// watch returns the value of access.Grant.Watch for a read. Calling that function starts to track the read. s is the
+// guard's state at the time when the read was allowed.
 func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (stop func()) {
 	generation := s.generation
 	return func(live bool, revoked func()) func() {
@@ -74,9 +75,9 @@ func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (sto
 	}
 }
 
-// revision is a value that changes whenever a client's permission to read the streams of a bucket may have changed. For
-// a valid credential, that permission depends on only two things: the version of the rules (generation), and whether
-// the bucket is public.
+// revision is a value that changes whenever a client's permission to read the streams of a bucket may have changed. As
+// long as the credential is valid, that permission depends on only two things, which are the two fields: the version of
+// the rules (state.generation), and whether the bucket is public.
 type revision struct {
 	generation uint64
 	public     bool
@@ -106,9 +107,9 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe tells a request that follows a list of streams to check its permissions again, by running the lease's
-// callback. It does so only if the revision of those permissions has changed since observe last saw it. Call it only on
-// leases that leases.notify created.
+// observe runs the lease's callback if the client's permissions may have changed, which is so if now differs from the
+// last revision that the lease saw. The callback makes a request that follows a list of streams check its permissions
+// again. Call observe only on leases that leases.notify created.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return
@@ -168,8 +169,8 @@ func (ls *leases) sweep() {
 	time.AfterFunc(sweepPeriod, ls.sweep)
 }
 
-// reverifyAll starts to authorize all reads in progress again, except those without a credential. Guard.Reset calls it,
-// so that the verification does not have to wait for the next sweep.
+// reverifyAll checks in the background whether the reads in progress are still authorized. It skips reads that have no
+// credential or are already revoked. Guard.Reset calls it, so that the check does not wait for the next sweep.
 func (ls *leases) reverifyAll() {
 	ls.mu.Lock()
 	all := slices.Collect(maps.Keys(ls.all))
@@ -195,13 +196,13 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 		return ls.guard.isPublic(s, access.Read, l.name)
 	}
 	v := l.verdict.Load()
-	// Decide whether the credential's expiry ends this read:
-	//   - A live read ends when its credential expires.
-	//   - Any other read may outlast the expiry that the credential had when the read began. Its content was determined
-	//     while the credential was valid. If such reads were ended, a slow client with short-lived tokens could never
-	//     complete a download.
-	//   - That exception does not cover an expiry that was changed after the read began, for example in the token file.
-	//     Any read ends at the new expiry.
+	// Decide whether the credential's expiry ends this read. l.until is the expiry as known when the read began, and
+	// v.until is the expiry according to the latest verification.
+	//   - A live read always ends when its credential expires.
+	//   - Any other read may continue past the expiry, because its content was determined while the credential was
+	//     valid. Otherwise a slow client with short-lived tokens could never complete a download.
+	//   - But if the expiry was changed after the read began, for example in the token file, every kind of read ends at
+	//     the new expiry.
 	expires := !v.until.IsZero() && (l.live || !v.until.Equal(l.until))
 	if !v.allowed || expires && !now.Before(v.until) {
 		return false
@@ -211,8 +212,8 @@ func (ls *leases) mayContinue(s *state, l *lease, now time.Time) bool {
 
 // verify authorizes the given reads again with the current rules and keys, and revokes those that are refused.
 //
-// It checks each credential as of the time at which the read began (l.at). So a token that has merely expired since
-// then is not refused here. mayContinue handles expiry.
+// It validates each credential against the time at which the read began (l.at), and not against the current time. So it
+// does not refuse a token that has merely expired since then. mayContinue handles expiry.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
 	refusedBy := make(map[string]*state) // caches refused credentials, because the guard caches only valid ones

@@ -92,10 +92,10 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	return access.ErrHidden
 }
 
-// seesTransaction reports whether the principal may know that a transaction endpoint exists, so that a refusal is 403
-// rather than 404. It returns true if both of these hold:
+// seesTransaction reports whether the principal may know that a transaction endpoint exists. If so, a refused request
+// gets 403 instead of 404. Both of these must hold:
 //   - The name has the form "bucket/key/$transaction", where key is an affinity key.
-//   - The principal has a permission on some stream with that key.
+//   - The principal has a permission on some stream below "bucket/key/".
 func (g *Grants) seesTransaction(name string) bool {
 	key, found := strings.CutSuffix(name, "/$transaction")
 	if !found || bucketOf(name) == DefaultBucket {
@@ -137,9 +137,9 @@ func allowedIf(allowed bool) error {
 	return access.ErrDenied
 }
 
-// maySubscribe reports whether the principal may use a path of the subscription API. The list of subscriptions needs a
-// permission for at least one subscription id. "bucket/__ds/subscriptions/ID" and the paths below it need a permission
-// for that ID.
+// maySubscribe reports whether the principal may use a path of the subscription API. To list subscriptions, the
+// principal needs a permission for at least one subscription id. To use "bucket/__ds/subscriptions/ID" or a path below
+// it, the principal needs a permission for that ID.
 func (g *Grants) maySubscribe(name string) bool {
 	if name == DefaultBucket+"/__ds/subscriptions" {
 		return len(g.subscriptions) > 0

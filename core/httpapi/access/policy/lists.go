@@ -21,13 +21,13 @@ type Lists struct {
 	Alternatives []string // keys that decode into a string; an array yields one copy of the TOML table per item
 }
 
-// Numbers lets error messages refer to a TOML table, such as the third [[allow]], by its position in the file. That
-// position can differ from the index after decoding, because DecodeLists may expand one table into several. For each
-// table name, Numbers maps the index after decoding to the position in the file.
+// Numbers lets error messages refer to a rule by its number in the file, such as the third [[allow]]. The rule's index
+// after decoding does not give that number, because DecodeLists may expand one TOML table into several rules.
+// Numbers["allow"][i] is the number of the [[allow]] table from which the decoded rule i came.
 type Numbers map[string][]int
 
-// Of returns the number by which an error message should refer to a rule: 3 for the third [[allow]] in the file. kind
-// is the name of the TOML table, such as "allow", and i is the rule's index in the decoded slice.
+// Of returns a rule's number for error messages, such as 3 for the third [[allow]] in the file. kind is the name of the
+// TOML table, such as "allow". i is the rule's index after decoding.
 func (n Numbers) Of(kind string, i int) int {
 	if i < len(n[kind]) {
 		return n[kind][i]
@@ -91,10 +91,10 @@ func withoutLine(err error) error {
 	return at
 }
 
-// rewrite converts the values in a TOML table to the types that the decoder expects, and reports whether it changed
-// anything:
-//   - for a key in l.Items, it wraps a single string in an array;
-//   - for a key in l.Alternatives, it replaces an array by making one copy of the table for each item.
+// rewrite converts the values in a TOML table to the types that the decoder expects. It returns the resulting tables,
+// and reports whether it changed anything.
+//   - If a key in l.Items has a single string, the string becomes an array of one item.
+//   - If a key in l.Alternatives has an array, the table becomes several tables, each with one item of the array.
 func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed bool, err error) {
 	for _, key := range l.Items {
 		if item, ok := table[key].(string); ok {
@@ -119,8 +119,8 @@ func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed b
 	return tables, changed, nil
 }
 
-// combine returns one TOML table for each combination of a given table and a given value. Each result is a copy of the
-// table, with the key set to that value.
+// combine copies each of the tables once for each of the values, and sets the key to that value in the copy. It returns
+// all copies.
 func combine(tables []map[string]any, key string, values []any) (all []map[string]any) {
 	for _, table := range tables {
 		for _, value := range values {

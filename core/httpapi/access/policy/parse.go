@@ -21,7 +21,7 @@ type file struct {
 	Limit  []Limit  `toml:"limit"`
 }
 
-// Parse reads a policy file. The error joins the errors of all invalid rules.
+// Parse parses a policy file. If several rules are invalid, the returned error describes all of them.
 func Parse(text []byte) (*Rules, error) {
 	f, numbers, err := DecodeLists[file](text, Lists{
 		Items: []string{"may", "streams", "subscriptions"}, Alternatives: []string{"credential", "subject", "group", "bucket"},

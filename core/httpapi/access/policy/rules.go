@@ -4,9 +4,9 @@
 // Parse reads the rules. Rules.Grants selects those that apply to a principal, once for each credential. Grants.Decide
 // then answers for each request.
 //
-// Names are those that package access passes to a Policy: decoded, and compared byte by byte. Stream names have no
-// empty, "." or ".." segments, so each stream has only one spelling. A client therefore cannot bypass a rule for a path
-// prefix by spelling a name differently.
+// This package takes resource names in the same form as access.Policy does: already percent-decoded. It compares them
+// byte by byte. Stream names have no empty, "." or ".." segments, so each stream has only one spelling. A client
+// therefore cannot bypass a rule for a path prefix by spelling a name differently.
 package policy
 
 import (
@@ -106,7 +106,8 @@ type Allow struct {
 	Subscriptions []string `toml:"subscriptions"`
 }
 
-// Limit bounds the requests of principals.
+// Limit is a [[limit]] rule of the policy file. It limits the request rate, the concurrent requests and the followed
+// streams of the clients that it selects.
 type Limit struct {
 	Who
 	Public     bool    `toml:"public"`              // requests without a credential, all together
@@ -126,11 +127,12 @@ type Only struct {
 	May    []string
 }
 
-// grants converts the permissions of a signed URL into grants. The first grant is for the URL's stream or prefix.
+// grants converts the permissions of a signed URL into the form that Grants holds. The first item of the result is for
+// the URL's stream or prefix.
 //
-// There is a second grant if the URL allows appends and its path has an affinity key. It allows posting to that key's
-// transaction endpoint, "bucket/key/$transaction". This gives no access to other streams, because each operation in a
-// transaction is authorized separately for its own stream.
+// There is a second item if the URL allows appends and its path has an affinity key. That item allows a POST to the
+// key's transaction endpoint, "bucket/key/$transaction". This gives no access to other streams, because each operation
+// in a transaction is authorized separately for its own stream.
 func (o *Only) grants() []grant {
 	var may operations
 	for _, word := range o.May {
@@ -144,14 +146,17 @@ func (o *Only) grants() []grant {
 	return grants
 }
 
-// Signed reports whether these are the grants of a signed URL, for a stream or a prefix.
+// Signed reports whether the permissions in g come from a signed URL.
 func (g *Grants) Signed() bool { return g.single || g.prefix.may != 0 }
 
 // EachBucket is the value of Limit.Bucket for a limit that has a separate budget for each bucket.
 const EachBucket = anyBucket
 
-// BucketOf returns the bucket in which the limit applies to a principal. The principal may be nil. The result is a
-// bucket name, EachBucket, or "" for all buckets together.
+// BucketOf returns the bucket whose requests count against the limit for the given principal, which may be nil. The
+// result is one of:
+//   - a bucket name;
+//   - EachBucket, if every bucket has its own budget;
+//   - "", if all buckets share one budget.
 //
 // l.Bucket may be a variable such as {claims.tenant}. If the principal has no value for it, BucketOf returns the
 // variable unexpanded, which matches no bucket.

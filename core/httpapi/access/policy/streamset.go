@@ -26,8 +26,8 @@ type streamSet struct {
 // covers reports whether the set contains the named stream. If the name is a pattern with wildcards, covers reports
 // whether the set contains every stream that the pattern matches.
 //
-// Patterns need no special code. For example, the set "a/**" covers the pattern "a/*/x", because the pattern begins
-// with "a/" and so every match does too. This works because the set's own path ("a") never contains wildcards.
+// The same prefix comparison works for both. The set's own path has no wildcards, so if a pattern begins with that
+// path, every stream that it matches does too. For example, the set "a/**" covers the pattern "a/*/x".
 func (p streamSet) covers(name string) bool {
 	path := p.name
 	if below, found := strings.CutPrefix(path, anyBucket); found {
@@ -42,7 +42,8 @@ func bucketOf(name string) string {
 	return bucket
 }
 
-// parseStreamSet reads "a/b" or "a/b/**" or "**". It does not expand variables such as {subject}.
+// parseStreamSet parses one item of a rule's "streams" list. The item is a single stream ("a/b"), a path and everything
+// below it ("a/b/**"), or the whole bucket ("**"). Variables such as {subject} are not expanded.
 func parseStreamSet(bucket, text string) (streamSet, error) {
 	if bucket == "" {
 		bucket = DefaultBucket
@@ -155,9 +156,9 @@ func cutVariable(pattern string) (variable, rest string) {
 	return pattern[:end], pattern[end:]
 }
 
-// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely.
-// Callers report the error only as a warning, and still accept the policy file. They treat the variable as literal
-// text, as release 0.2 did.
+// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. Such
+// a pattern does not make the policy file invalid, and causes only a warning. Its variable is then not expanded but
+// matched as literal text, as in release 0.2.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {

@@ -14,21 +14,23 @@ import (
 // Kind is a kind of credential.
 type Kind string
 
-// The kinds of credentials, as the key "credential" of a rule names them.
+// The kinds of credentials. The values are those that a rule may give for the key "credential".
 const (
 	JWT       Kind = "jwt"   // a token of the identity provider
 	FileToken Kind = "token" // a token of the token file
 	SignedURL Kind = "url"
 )
 
-// Identity is the unique key of a principal. It includes the kind of credential, because a subject name is unique only
-// within one kind. For example, a JWT for "backend" and a token-file entry for "backend" are different principals.
+// Identity is the unique key of a principal, and is unrelated to a stream's identity. It includes the kind of
+// credential, because a subject name is unique only within one kind. For example, a JWT for "backend" and a token-file
+// entry for "backend" are different principals.
 type Identity struct {
 	Kind    Kind
 	Subject string
 }
 
-// Identity returns who p is. It is the zero value for nil, a client without a credential.
+// Identity returns the unique key of p. If p is nil, which stands for a client without a credential, it returns the
+// zero value.
 func (p *Principal) Identity() Identity {
 	if p == nil {
 		return Identity{}
@@ -44,7 +46,7 @@ type Who struct {
 	Claims     map[string]any `toml:"claims"` // Who.check converts all values to strings
 }
 
-// Everyone is the subject that stands for all principals.
+// Everyone is the value of Who.Subject that matches every subject.
 const Everyone = "*"
 
 // isEmpty reports whether nothing is set.
@@ -87,8 +89,8 @@ func (w *Who) check() error {
 	return err
 }
 
-// flatten converts the values of a TOML table to strings, and adds them to the texts map. The keys of nested tables are
-// joined with dots.
+// flatten converts each value in a TOML table to a string, and stores it in texts under prefix plus the value's key. A
+// value in a nested table gets a key with dots, such as "a.b".
 func flatten(texts map[string]any, prefix string, table map[string]any) error {
 	for _, key := range slices.Sorted(maps.Keys(table)) {
 		name := prefix + key
@@ -124,6 +126,7 @@ type Principal struct {
 	Claims  claims.Set // of a token from an issuer
 	Until   time.Time  // the credential expires then; zero: never
 
-	// Only is set for a signed URL, which has exactly these permissions, regardless of the rules.
+	// Only is nil unless the credential is a signed URL. It then holds all permissions of the principal, and the policy
+	// file's rules grant no others.
 	Only *Only
 }

@@ -20,12 +20,12 @@ var ErrNoSecret = errors.New("0 secrets")
 // Keys are the secrets of a key file. The first one signs; all are accepted for verification.
 type Keys [][]byte
 
-// ParseKeys reads a key file in any supported text encoding, with one secret on each line. The line's text is used as
+// ParseKeys parses a key file in any supported text encoding, with one secret on each line. The line's text is used as
 // the secret, without hex or base64 decoding.
 //
-// A byte order mark (BOM) before a secret is not part of the secret. But earlier releases included it, and an
-// application's backend that reads the same file may do so too. So the result also has the secret with its BOM, as an
-// extra key. That key only verifies tokens, and is never used to sign.
+// A byte order mark (BOM) before a secret is not part of the secret. But earlier releases signed with the BOM included,
+// and an application's backend that reads the same file may do so too. To accept such tokens, ParseKeys also returns
+// the secret with its BOM as an extra key. That key is never used to sign.
 func ParseKeys(raw []byte) (Keys, error) {
 	text, err := textfile.DecodeSecrets(raw)
 	if err != nil {

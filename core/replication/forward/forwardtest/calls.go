@@ -20,7 +20,7 @@ type Links interface {
 	Carry(ctx context.Context, from, to string) error
 }
 
-// Calls connects nodes. All methods may be called concurrently.
+// Calls is an in-memory transport for the calls between nodes. All methods may be called concurrently.
 type Calls struct {
 	links Links
 

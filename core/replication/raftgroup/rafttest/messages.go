@@ -20,7 +20,8 @@ func (t *Transport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []by
 // DecodePeer implements raft.Transport.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler implements raft.Transport. Heartbeats go through the inbox.
+// SetHeartbeatHandler implements raft.Transport. It ignores the handler: Raft receives heartbeats from the Consumer
+// channel, like all other requests.
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // AppendEntriesPipeline implements raft.Transport. It reports that pipelining is not supported, so Raft sends one

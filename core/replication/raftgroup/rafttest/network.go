@@ -63,8 +63,9 @@ func (n *Network) Cut(isCut func(from, to string) bool) {
 	n.lost = isCut
 }
 
-// Bulk sets a function that wraps the reader of each snapshot in transit. Passing nil removes the function. The
-// receiver reads from the wrapped reader while it installs the snapshot.
+// Bulk lets a test interfere with the transfer of snapshots. For each snapshot, the network passes the content to the
+// given function. The receiving node then reads the snapshot from the reader that the function returns. Bulk(nil)
+// restores normal transfers.
 func (n *Network) Bulk(change func(from, to string, content io.Reader) io.Reader) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
