@@ -63,8 +63,9 @@ func newIdentity(node string, d Directory) Identity {
 	return id
 }
 
-// install installs the desired binary and settings, and restarts the process at once. Unlike the roll method, which is
-// the normal way to restart a serving member, it does not move the node's leaderships away first.
+// install installs the desired binary and settings, and restarts the process at once. It is for a node that is new or
+// is unable to serve. A working member is restarted by the roll method instead, which first moves the node's
+// leaderships away.
 //
 // install also deletes an unfinished rollout plan if the data directory belongs to no cluster yet. Such a plan can only
 // be left over from an earlier data directory.

@@ -153,8 +153,10 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 }
 
 // startIfDown starts the node's process if it is down and the node already belongs to a cluster. It does nothing during
-// a recovery. The agent falls back on it when it cannot observe the cluster, for example because the object store
-// cannot be read.
+// a recovery.
+//
+// The agent calls it in place of Decide when it cannot build its View. That keeps the node running while, for example,
+// the object store cannot be read.
 func (a *Agent) startIfDown(ctx context.Context) error {
 	if j, err := a.journal(); err != nil || j.Stage != "" || a.halted != "" {
 		return err

@@ -6,7 +6,7 @@
 //     an operator runs;
 //   - the contents of a data directory are never deleted. They are moved into a subdirectory only if a Recovery has
 //     replaced their cluster;
-//   - the members change one at a time, and only while every group has a leader;
+//   - the member list changes only while every group has a leader, and members are replaced or removed one at a time;
 //   - a member's binary or settings change only while its agent holds the restart lease.
 //
 // Decide is pure. The agent executes one step and then polls again. All its state is in the object store, the data

@@ -76,7 +76,8 @@ func (v View) managesMembers() bool {
 	return false
 }
 
-// peerWithData returns the id of another node whose data directory has held streams, or "" if there is none.
+// peerWithData returns the id of another node whose agent has reported that its data directory has held streams, or ""
+// if there is none. Data of a cluster that a recovery has replaced does not count.
 func (v View) peerWithData() string {
 	if ids := v.survivors(); len(ids) > 0 {
 		return ids[0]
@@ -88,13 +89,13 @@ func (v View) peerWithData() string {
 func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v.Identity.Cluster }
 
 // entry returns this node's entry in the member list. Each agent's report (Machine) contains the member list that its
-// node knows. entry uses the newest of these lists. It ignores reports from former clusters, even if their lists have
-// higher versions.
+// node knows, and entry uses the newest of these lists. Reports from former clusters are ignored, even if their lists
+// have higher versions.
 //
-// Agents of earlier releases put no cluster id in their reports, so such a report could be from a former cluster. To
-// decide, entry takes the newest member list among the reports that do have the current cluster's id. It accepts a
-// report without an id if the sender's data directory is in this member list. If there is no such member list, it
-// accepts all reports without an id.
+// Agents of earlier releases put no cluster id in their reports, so such a report could be from a former cluster. It is
+// accepted only if the sender's data directory is known to be in the current cluster. The evidence is the newest member
+// list among the reports that have the current cluster's id. If there is no such list, all reports without an id are
+// accepted.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {
@@ -115,9 +116,9 @@ func (v View) newestList(counts func(id string, m Machine) bool) (newest Machine
 
 // release returns the binary and settings that the node should run now.
 //
-// Normally a node switches to a new binary only after all nodes have downloaded it, so that a rollout does not stall
-// halfway. The exception is a node that has nothing installed or is in no cluster yet. It switches as soon as its own
-// download is complete.
+// Normally a node switches to a new binary only after all nodes have downloaded it. Otherwise one failed download would
+// leave the cluster half upgraded. The exception is a node that has nothing installed or is in no cluster yet. It
+// switches as soon as its own download is complete.
 func (v View) release() Release {
 	r := Release{Program: v.Installed.Program, Settings: v.Settings.sum()}
 	alone := v.Installed == Release{} || v.Directory.Cluster == ""
@@ -187,7 +188,7 @@ func (a *Agent) observe(ctx context.Context) (v View, err error) {
 // storeTimeout limits how long storeUse waits for the object store.
 const storeTimeout = 15 * time.Second
 
-// storeUse reports whether a former cluster has claimed the object store or left data in it.
+// storeUse returns what a former cluster has left in the object store: nothing, only its claim of ownership, or data.
 //
 // If the store cannot be read, storeUse returns StoreUnused, so that a cluster can start during a store outage. A wrong
 // guess is safe: each node also checks who owns the store, and refuses another cluster's store.

@@ -101,10 +101,11 @@ func (v View) leaving(id string) *Step {
 	return nil
 }
 
-// missing returns the step that brings a node's data directory into the member list, or nil if there is nothing to do.
+// missing returns the step that makes a node a member, if the member list lacks the data directory that the node's
+// agent reports. It returns nil if there is nothing to do.
 //
 // If the list does not have the node's id, the step adds the node. If the list has that id with another data directory,
-// the step replaces the old member, but only once the old member is unreachable.
+// the node has a new disk. The step then replaces the old member, but only once the old member is unreachable.
 func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)
@@ -126,8 +127,10 @@ func (v View) missing(id string) *Step {
 }
 
 // blocker returns the reason why a membership change must wait, or "" if it need not. Every change waits while some
-// group has no leader. A removal or replacement also waits while another member is joining or leaving. An addition does
-// not wait for that, because the cluster itself promotes new members one at a time.
+// group has no leader. A removal or replacement also waits while another member is joining or leaving.
+//
+// An addition does not wait for other members. Several nodes can safely join at once, because the reconciler makes them
+// voters one at a time.
 func (v View) blocker(s *Step) string {
 	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)

@@ -52,9 +52,12 @@ type Attempt struct {
 	Retired string `json:"retired,omitempty"`
 }
 
-// identity returns the current cluster's identity, given the content of identity.json (file). Normally that is simply
-// file. But a recovery cannot rewrite identity.json, so it stores the new identity in r.Identity instead, and the
-// file's outdated cluster id in r.Overrides. As long as the file has that id, identity returns r.Identity.
+// identity returns the current cluster's identity. The file argument is the content of identity.json, and is normally
+// the result.
+//
+// After a recovery, that file is outdated, because the machines have no permission to rewrite it. The recovery stores
+// the new identity in r.Identity instead, and the file's old cluster id in r.Overrides. As long as the file has that
+// id, the result is r.Identity.
 func (r Record) identity(file Identity) Identity {
 	if file != (Identity{}) && file.Cluster == r.Overrides {
 		return r.Identity
@@ -94,8 +97,8 @@ const maxConflicts = 10
 // updateRecord reads the Record, lets the callback change it, and writes it back. After a conflict it starts over, so
 // the callback may run several times.
 //
-// The callback may receive a Record that already contains its change. That happens if a write succeeds but its response
-// is lost: the retry of that write then fails with a conflict.
+// The callback must cope with a Record that already contains its change. If a write succeeds but its response is lost,
+// the object store's client repeats the write. The repeated write fails with a conflict, so updateRecord starts over.
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record
@@ -149,7 +152,8 @@ type MemberEntry struct {
 	State membership.State `json:"state"`
 }
 
-// Lease is the content of lease.json: the node that may restart, "" for none.
+// Lease is the content of lease.json, the restart lease. Holder is the only node that may be restarted for a new binary
+// or new settings, or "" if the lease is free.
 type Lease struct {
 	Holder    string `json:"holder"`
 	Heartbeat uint64 `json:"beat"` // incremented by every write, including renewals

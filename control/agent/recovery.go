@@ -32,8 +32,9 @@ type Builder interface {
 	StoreIdentity(ctx context.Context, s Settings) (string, error)
 }
 
-// Recovery replaces a lost cluster with a new one whose first node is on this machine. The
-// agents of all machines then form that cluster. DESIGN.md describes the steps.
+// Recovery replaces a cluster that no longer works, typically because it has lost its quorum for good. An operator runs
+// it with `ursula agent recover`. It creates a new cluster whose first node is on this machine, and the agents of the
+// other machines then join their nodes to that cluster. DESIGN.md describes the steps.
 type Recovery struct {
 	Options // the options of this machine's agent
 	Builder Builder
@@ -44,14 +45,12 @@ type Recovery struct {
 const (
 	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout limits how long a recovery waits for an agent to act. Where the agent first has to find out that
-	// there is something to do, the recovery adds Options.Interval. That is the time between the polls of an idle
-	// agent.
+	// agentTimeout limits how long a recovery waits for an agent to stop or start its node. An idle agent notices the
+	// need only at its next poll, so these waits are extended by one polling interval (Options.Interval).
 	agentTimeout = 3 * time.Minute
-	// gracePolls is how many polling intervals (Options.Busy) a recovery waits for a node to stop, if it can proceed
-	// without that node. This applies to nodes that the operator has declared lost (Request.Without), and to nodes
-	// whose data directory was copied (Request.Also). The recovery waits at all because such a node may still be
-	// running.
+	// gracePolls limits the wait for a node that the operator has declared lost (Request.Without), or whose data
+	// directory was copied (Request.Also). Such a node may still be running, so the recovery gives its agent a chance
+	// to stop it. After gracePolls times Options.Busy, the recovery proceeds anyway.
 	gracePolls = 6
 	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout because it must also run
 	// when the recovery's context was canceled, for example by Ctrl-C.
@@ -79,8 +78,10 @@ func (r *Recovery) Run(ctx context.Context, request Request) error {
 	return nil
 }
 
-// Cancel abandons an interrupted recovery. The without argument lists the nodes that the operator declares lost. A
-// recovery that was started on another machine can be canceled only if that machine's node is in the list.
+// Cancel abandons an interrupted recovery. The without argument lists the nodes that the operator declares lost.
+//
+// A recovery that was started on another machine may still be running there. So it can be canceled from here only if
+// that machine's node is declared lost.
 func (r *Recovery) Cancel(ctx context.Context, without []string) error {
 	return r.exclusively(ctx, func() error {
 		j, err := r.Data.Journal()
@@ -276,6 +277,9 @@ func (r *Recovery) build(ctx context.Context, v View, request Request, j datadir
 
 // awaitHalt stops this node, and then waits until the other nodes that hold data have stopped too. Each of those nodes
 // is stopped by its own agent, which confirms this in its report (Machine.Halted).
+//
+// A missing confirmation is an error, unless the operator has declared the node lost or supplied a copy of its data
+// directory. For those nodes, awaitHalt waits only briefly (see gracePolls).
 func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attempt string) error {
 	if err := r.Stop(ctx); err != nil {
 		return err
@@ -295,8 +299,8 @@ func (r *Recovery) awaitHalt(ctx context.Context, v View, request Request, attem
 	return ctx.Err()
 }
 
-// undo cancels a recovery. It moves the old contents of the data directory back, and clears the pending attempt in the
-// shared record, so that the agents start their nodes again.
+// undo cancels a recovery. It moves the old contents of the data directory back. It then clears Record.Pending in the
+// object store, which tells all agents to start their nodes again.
 func (r *Recovery) undo(ctx context.Context, j datadir.Journal) error {
 	if j.Stage != "" {
 		if err := r.Data.Undo(j); err != nil {

@@ -11,8 +11,8 @@ import (
 	"ursula/control/agent/datadir"
 )
 
-// The first part of this file is what an agent does during and after a recovery: it stops its node, and sets the old
-// data aside. The recovery itself is started by an operator, and is implemented by the type Recovery.
+// An operator starts a recovery on one machine (see the type Recovery). The code below is what the agents do in
+// response: each stops its node, and afterwards moves the old cluster's data into a subdirectory.
 
 // lockFile is the lock file in the agent's directory. The agent holds it during each step, and a Recovery holds it to
 // pause the agent.
@@ -23,8 +23,8 @@ type ColdStore interface {
 	// Use reports what a former cluster has left in the store. It returns StoreUnused if the nodes have no shared
 	// store.
 	Use(ctx context.Context, s Settings) (StoreUse, error)
-	// Retire moves the objects of a former cluster aside, so that a new cluster can claim the store. It returns their
-	// new location, or "" if there were none. It can be repeated after an error.
+	// Retire moves the objects of a former cluster to another location in the object store, so that a new cluster can
+	// claim the store. It returns that location, or "" if there were no objects. It can be repeated after an error.
 	Retire(ctx context.Context, s Settings) (string, error)
 }
 
@@ -71,9 +71,9 @@ func (v View) mayBootstrap() bool {
 // occupied keeps this node from bootstrapping a new cluster on an object store that a former cluster has claimed. The
 // new cluster's nodes would refuse such a store.
 //
-// If the former cluster has left streams or backups there, occupied raises an alarm. If it has only claimed the store,
-// occupied returns a Vacate step, but only on the node that identity.json names for the bootstrap. That step moves the
-// former cluster's objects to another location.
+// If the former cluster has left streams or backups there, occupied raises an alarm, because the operator may want to
+// restore them. Otherwise it returns a Vacate step, which frees the store by moving the former cluster's objects to
+// another location. Only the node that identity.json names for the bootstrap takes that step.
 func occupied(v View) *Step {
 	switch {
 	case !v.mayBootstrap():
@@ -149,11 +149,14 @@ func (o *Options) dropPlan() error {
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves the current state of the object store in the pending Attempt. From this, the reversible method can
-// later tell whether the recovery has changed the store. Call recordStore before the first change.
+// recordStore saves in the pending Attempt who owns the object store now. Call it before the recovery first changes the
+// store. The reversible method later uses the saved value to detect a change of owner.
 //
-// It sets Attempt.Store to the result of Builder.StoreIdentity, unless an earlier attempt has already set that field.
-// It returns the onRetire callback for Builder.Build. That callback sets Attempt.Retired.
+// The value is the result of Builder.StoreIdentity, and goes into Attempt.Store. A value from an earlier attempt is
+// kept.
+//
+// recordStore returns the onRetire callback for Builder.Build. That callback records in Attempt.Retired where the old
+// cluster's objects are moved.
 func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journal) (retiring func(to string) error, err error) {
 	store, err := r.Builder.StoreIdentity(ctx, s)
 	if err != nil {
@@ -184,9 +187,11 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	return retiring, update(func(a *Attempt) { a.Store = cmp.Or(a.Store, store) })
 }
 
-// owns reports whether the pending recovery attempt belongs to this machine. It does if this node started the attempt,
-// or if the attempt's id is in j, the Journal file of the local data directory. The undo method cancels only an attempt
-// that belongs to this machine.
+// owns reports whether the pending recovery attempt belongs to this machine. The undo method cancels only such an
+// attempt.
+//
+// An attempt belongs to this machine if this node started it, or if its id is j.Attempt. The second case lets Cancel
+// adopt the attempt of a lost machine, by putting that attempt's id into j.
 func (r *Recovery) owns(j datadir.Journal, pending Attempt) bool {
 	return pending.ID == j.Attempt || pending.Node == r.Node
 }

@@ -11,8 +11,8 @@ import (
 	"ursula/control/placement"
 )
 
-// Request describes what an operator wants to recover. The zero value asks for the newest state that can be recovered
-// from this machine's disk and the object store.
+// Request describes what an operator wants to recover. The zero value asks for the cluster's latest state, as far as
+// this machine's disk and the object store still hold it.
 type Request struct {
 	Backup string // name of a backup
 	From   string // an object store to recover from instead of the cluster's
@@ -110,8 +110,8 @@ func (r Request) check(v View) error {
 }
 
 // mayTakeOver returns an error if the given node must not start a recovery, because another node has one under way
-// (pending). Only one machine may run a recovery at a time, or each would lock the other out. The operator can take the
-// recovery over by declaring the other node lost (Request.Without).
+// (pending). Only one machine may run a recovery at a time, because each recovery creates its own new cluster on the
+// same object store. The operator can take the recovery over by declaring the other node lost (Request.Without).
 func (r Request) mayTakeOver(node string, pending Attempt) error {
 	if pending.ID == "" || pending.Node == node || slices.Contains(r.Without, pending.Node) {
 		return nil

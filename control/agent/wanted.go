@@ -129,7 +129,8 @@ func (s *Settings) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// validate returns an error if s contains a setting that each agent must choose for its own machine.
+// validate checks the settings in cluster.json, which all machines share. It returns an error for a setting that each
+// agent must choose for its own machine, such as the node id.
 func (s Settings) validate() error {
 	for _, key := range []string{"admin-listen", "data", "node-id", "peers"} {
 		if _, given := s[key]; given {

@@ -21,9 +21,9 @@ type balancer struct {
 
 // thresholds decide when moving a replica is worthwhile.
 //
-// The balancer uses strict thresholds for its first move, and looser ones for the following moves (hysteresis). So only
-// a large imbalance starts the balancing, which then continues until the imbalance is clearly smaller. This keeps the
-// next small change in load from starting it again.
+// They have hysteresis. The first move of a plan requires a large imbalance, and further moves of that plan require
+// only a smaller one. So balancing stops well below the level that starts it, and the next small change in load does
+// not start it again.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
 	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
@@ -50,8 +50,8 @@ func (p *planner) balance() {
 	}
 }
 
-// maxMoving limits concurrent moves: the balancer starts no new ones while this many groups are changing their replica
-// sets.
+// maxMoving limits how many groups are moved for balance at a time. The balancer plans no move while this many groups
+// have voters that do not yet match their replica sets. Repairs count towards the limit, but do not wait for it.
 const maxMoving = 256
 
 // movable reports whether the balancer may move a replica of the group. All nodes in the group's replica set must be
@@ -137,12 +137,12 @@ func (b *balancer) shiftLoad(from, to int, why string) bool {
 	return helps
 }
 
-// best chooses the group whose replica is the best one to move from one node to another. If the move is half of a swap,
-// reverseLoad is the load that moves in the opposite direction.
+// best chooses which group's replica to move from one node to another. In a swap, reverseLoad is the load of the
+// replica that moves in the opposite direction. Otherwise it is zero.
 //
-// Moves are ranked by gain: the reduction in the two nodes' squared deviations from their targets, per unit of moved
-// load. A move helps if its gain exceeds minGain and it creates no other imbalance. Among the moves that help, best
-// picks the one with the highest gain.
+// The gain of a move is how much it improves the two nodes' balance (see moveCost), divided by the size of the moved
+// load. A move helps if its gain exceeds minGain and both nodes' loads stay acceptable (see load.fits). Among the moves
+// that help, best picks the one with the highest gain.
 //
 // If no move helps, best returns false, but still returns the group with the highest gain (noIndex if no group can
 // move). The caller can try that group in a swap.
@@ -178,15 +178,14 @@ type amounts [4]float64
 // kinds names the elements of amounts: replicas, bytes, streams, and appends per second.
 var kinds = [...]string{"groups", "bytes", "streams", "appends"}
 
-// minShares returns, for each kind of load, the smallest divisor that is used to compute a node's deviation. The
-// deviation is (actual - target) / max(target, divisor). So with a small target, a large relative difference still
-// counts as a small deviation.
+// minShares returns a floor for each kind of load: 1 replica, 1 GiB, 2,500 streams and 100 appends per second. A node's
+// deviation is (actual - target) / max(target, floor).
 //
-// This keeps small loads from causing moves. With fewer than 2,500 streams per node, for example, chance alone makes
-// the nodes differ by more than the tolerance.
+// The floor keeps small loads from causing moves. With fewer than 2,500 streams per node, for example, chance alone
+// makes the nodes differ by more than 10% (the tolerance).
 func minShares() amounts { return amounts{1, 1 << 30, 2500, 100} }
 
-// load is a node's actual load and its target, which is its fair share of the total.
+// load holds the load that a node actually has, and the load that it would have in a balanced cluster (its target).
 type load struct{ actual, target amounts }
 
 // deviation returns how far the load is above its target, as a fraction of the target. It is negative below the
@@ -238,8 +237,9 @@ func (w *moveCost) cost(of *amounts) (cost float64) {
 	return cost
 }
 
-// size summarizes all kinds of a load in one number. It expresses each kind as a fraction of the receiving node's
-// target, and returns the Euclidean norm of these fractions.
+// size expresses a load that is to be moved as one number, so that groups with different kinds of load can be compared.
+// It divides each kind of load by the receiving node's target for that kind, and returns the Euclidean norm of these
+// fractions.
 func (w *moveCost) size(of *amounts) (size float64) {
 	for kind, amount := range of {
 		part := amount * w.parts[kind]
@@ -291,9 +291,9 @@ func (p *planner) nodeLoads() []load {
 	return loads
 }
 
-// shares returns one fraction for each node: the number of replicas that the node should hold, divided by the number of
-// groups. For example, with 3 replicas per group on 6 nodes, it is 0.5. zones[i] is the zone number of node i. (This is
-// unrelated to a group's share of slots.)
+// shares returns, for each node, the fraction of all groups of which it should hold a replica. For example, with 3
+// replicas per group on 6 nodes, that is 0.5. zones[i] is the zone number of node i. (The name is unrelated to a
+// group's share of slots.)
 //
 // A group's replicas are spread evenly over the zones first, and only then over the nodes. So if the zones differ much
 // in size, the nodes in small zones get larger fractions.

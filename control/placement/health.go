@@ -9,8 +9,9 @@ type Health struct {
 	StoreError   string     `json:"store_error,omitempty"`  // the latest error, while the store is failing
 	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
 
-	// Lag is the age in seconds of the oldest change that is not yet in the object store. It takes into account the
-	// groups that this member leads, and the groups without a leader.
+	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers the groups that
+	// this member leads. It also covers this member's replicas that know no leader, because no leader reports their
+	// lag.
 	//
 	// LagLimit is the Lag above which checkpoints count as overdue. It is 0 if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
@@ -49,7 +50,8 @@ type Certificate struct {
 // Late reports whether checkpoints are overdue.
 func (h Health) Late() bool { return h.LagLimit > 0 && h.Lag > h.LagLimit }
 
-// Stored says which of a group's changes have been written to the object store.
+// Stored says how much of a group's Raft log is reflected in the object store, and how old the first change after that
+// point is.
 type Stored struct {
 	Index  uint64 `json:"index"`            // all changes up to this log index are stored
 	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
@@ -58,9 +60,9 @@ type Stored struct {
 // Avoided reports whether a member should not be made a leader because its access to the shared object store is failing
 // or has only just recovered.
 //
-// The result is always false for a member that keeps cold objects on its own disk instead of in a shared store. When
-// such a member leads, it also writes the objects to the other members' disks. So a failure of its own store matters
-// less.
+// The result is always false for a member that keeps cold objects on its own disk instead of in a shared store. As a
+// leader, such a member also writes each object to the other members' disks, so it does not rely on its own store
+// alone.
 func Avoided(c Cold, h Health) bool {
 	return c.Store != "" && (h.Store == StoreFailing || h.Store == StoreRecovering)
 }
@@ -114,10 +116,10 @@ func (s Status) NeedsStoreCheck() bool {
 }
 
 // LockedOut reports whether the member's access to its shared object store has been failing ever since its process
-// started.
+// started, for example because of wrong credentials.
 //
-// Cold.Unseen tells whether the store has ever worked for this process: it stays above 0 until the process has been
-// able to write to the store. So a member whose store is failing, but whose Cold.Unseen is 0, is not locked out.
+// Health.Store shows only that the store is failing now. Cold.Unseen shows that it has never worked: a process keeps
+// that count above 0 until it has been able to write to the store.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

@@ -5,7 +5,9 @@ import (
 	"slices"
 )
 
-// evacuate plans leadership transfers away from members that must not lead or are being removed from the group.
+// evacuate plans leadership transfers away from two kinds of leaders:
+//   - a member that must not lead any group (see Member.mustNotLead);
+//   - a member that is outside the group's target replica set, once all members of that set are voters.
 func (p *movePlanner) evacuate() {
 	for _, g := range p.led() {
 		from := p.member(g.Leader)
@@ -51,8 +53,8 @@ func (p *movePlanner) canLead(g Group, m Member) bool {
 // transfer plans a leadership transfer. If the leader has reached its limit of concurrent transfers, the transfer is
 // postponed to a later plan.
 //
-// Even a postponed transfer is counted in p.leads, the number of groups that each member will lead. Otherwise the limit
-// would affect which leaders are chosen for the remaining groups.
+// Even a postponed transfer is counted in p.leads, the number of groups that each member will lead. The leaders of the
+// remaining groups are chosen from these counts, and that choice should not depend on the limit.
 func (p *movePlanner) transfer(g Group, to, why string) {
 	p.leads[g.Leader]--
 	p.leads[to]++

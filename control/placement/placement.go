@@ -28,9 +28,8 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Initial returns the first placement of a cluster (see First). It takes the number of replicas per group from the
-// configuration of the initial members. If that configuration puts every group on every member, it returns the zero
-// Placement.
+// Initial calls First with the initial members' ids, and with the number of replicas per group that their settings ask
+// for. If their settings put every group on every member, it returns the zero Placement instead.
 func Initial(founders []membership.Founder, groups int) Placement {
 	replicas, some := membership.Spread(founders)
 	if !some {

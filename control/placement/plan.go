@@ -48,9 +48,11 @@ func Extend(v Input, current Placement) Placement {
 	return current
 }
 
-// initialSets returns a cluster's first replica sets. They are needed when the cluster changes from having every group
-// on every member to having each group on only some members. Each group's set consists of its current voters. The
-// result is nil if every group should stay on every member, or if some group's voters are unknown.
+// initialSets returns the first replica sets for a placement that has none, and so puts every group on every member. A
+// cluster needs sets once it has a shared object store and more members than replicas per group. Each group's set
+// starts as its current voters.
+//
+// The result is nil if the cluster needs no sets, or if some group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
@@ -67,9 +69,11 @@ func (v Input) initialSets() (initialSets [][]string) {
 	return initialSets
 }
 
-// appendSets extends the given replica sets, which are indexed by group id. It appends a set for each group that has
-// none yet, such as the child of a split. The new set consists of the group's current voters, without those that are
-// still joining the cluster. If that leaves no known voter for a group, appendSets stops before that group.
+// appendSets appends a replica set for each group that has none yet, such as the child of a split. The new set consists
+// of the group's current voters, except members in the state Joining.
+//
+// The sets are indexed by group id, so no group can be skipped. If a group's set would be empty, for example because
+// its voters are unknown, neither that group nor any later one gets a set.
 func (v Input) appendSets(lists [][]string) [][]string {
 	lists = slices.Clip(lists)
 	for _, g := range v.Groups[min(len(lists), len(v.Groups)):] {

@@ -9,8 +9,8 @@ import (
 )
 
 // Startup tracks a member that has just started, until that member is a caught-up voter of its groups. Until then, the
-// member must not be reported as ready. It is running, but does not help its groups to reach a quorum, so they can
-// tolerate one failure fewer than the number of running members suggests.
+// member must not be reported as ready, because it does not yet help its groups to reach a quorum. Restarting another
+// member at that time could leave a group without a quorum.
 type Startup struct {
 	Member  string
 	NewDisk bool // it started with an empty directory, perhaps in place of a lost replica of any group
@@ -19,7 +19,8 @@ type Startup struct {
 }
 
 // Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
-// replicas argument is the minimum number of voters per group.
+// replicas argument is the number of voters that a group should have. The member may have to wait for a group with
+// fewer voters, even though it is not a voter of that group yet.
 //
 // Call Pending with each new view until it returns "". Pending remembers the groups in which any view has shown the
 // member as caught up. So the member need not be caught up in all its groups at the same moment.

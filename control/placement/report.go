@@ -50,7 +50,8 @@ type Features struct {
 	Recorded  uint64 `json:"recorded,omitempty"` // releases that do not support this version refuse to open the directory
 }
 
-// Log is the log position of a replica: its last index and its applied index.
+// Log says how far a replica has got in its group's Raft log. Last is the index of the last entry that it has, and
+// Applied is the index of the last entry that it has applied.
 type Log struct {
 	Group   uint32 `json:"g"`
 	Last    uint64 `json:"l,omitempty"`
@@ -115,8 +116,10 @@ func DecodeReport(data []byte) (Report, error) {
 	return r.Report, nil
 }
 
-// Cold describes whether a node has access to all the cold objects that it needs. A node either keeps copies on its own
-// disk or uses a shared object store. The zero value describes a node that keeps its own copies and lacks none.
+// Cold describes whether a node can read all the cold objects that it needs. Without a shared object store, that
+// requires a copy of each object on the node's own disk. With a shared store, it requires working access to that store.
+//
+// The zero value describes a node that keeps its own copies and lacks none.
 type Cold struct {
 	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet; all, until a shared store is writable
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks

@@ -51,8 +51,8 @@ func NextSplit(v Input, current Placement) (next Split, due bool) {
 
 // divisible reports whether the group can be split now. All of these must hold:
 //   - the group has more than one slot;
-//   - its Raft configuration is committed, and its voters match the placement;
-//   - all its voters are reachable.
+//   - its voters are not changing: its Raft configuration is committed, and matches the placement;
+//   - all its voters are reachable, because a split finishes only when every voter has the child's state on disk.
 func (v Input) divisible(g GroupLoad, current Placement) bool {
 	answers := func(id string) bool {
 		return slices.ContainsFunc(v.Nodes, func(n Node) bool { return n.ID == id && n.Ready })
@@ -61,11 +61,11 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 		!slices.ContainsFunc(g.Voters, func(id string) bool { return !answers(id) })
 }
 
-// separate decides whether to split a group in order to separate the cluster's metadata from streams. That applies only
-// to group 0, and only if the placement has replica sets. It returns the reason for the split, or "" for no split.
+// separate returns the reason to split group 0 so that it no longer holds streams, or "" if g needs no such split. The
+// split is made only if the placement has replica sets.
 //
-// This split moves all slots of group 0 to the child. Group 0 then has no streams, and holds only cluster metadata such
-// as the member list.
+// It moves all slots of group 0 to the child. Group 0, on which the whole cluster depends, then carries no stream load.
+// It holds only cluster metadata such as the member list.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -86,10 +86,10 @@ func tooLarge(g GroupLoad) string {
 // tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
 // That function returns the reason for the split, or "" for none.
 //
-// The cluster should have v.PerNode groups for each node. Dividing all slots evenly among that many groups gives the
-// ideal number of slots per group. A group is split if it exceeds the ideal by more than 10%, which typically happens
-// after nodes were added. Groups are of similar size, so they all pass this limit together, and the number of groups
-// doubles.
+// The desired number of groups is the number of nodes times v.PerNode (4 by default). Dividing all slots evenly among
+// that many groups gives the ideal number of slots per group. A group is split if it exceeds the ideal by more than
+// 10%, which typically happens after nodes were added. Groups have similar numbers of slots, so usually all of them are
+// split, and the number of groups doubles.
 func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	nodes, slots := 0, 0
 	for _, n := range v.Nodes {

@@ -121,7 +121,8 @@ func (v View) Unserved(own []Replica) (groups []uint32) {
 }
 
 // FullyJoined reports whether the member has become a voter of every group that the placement assigns to it. The result
-// is false while any group's Raft configuration is not known to be committed.
+// is false while any group's Raft configuration is not known to be committed, because an uncommitted change can still
+// be lost.
 //
 // A new member that is in no replica set yet has no groups to wait for, so it counts as fully joined.
 func (v View) FullyJoined(id string) bool {
@@ -241,10 +242,11 @@ func (s Slots) splitting() bool {
 }
 
 // groups returns the current number of groups in the cluster, which splits may have raised above initialCount. Groups
-// are numbered from 0, so that is one more than the highest group id in s, the local replicas or the reports.
+// are numbered from 0, so that is one more than the highest known group id. The ids come from the slot assignment (s),
+// the local replicas (own) and the members' reports.
 //
-// During a split, s already lists the child, which may not exist yet. So the child counts only once a local replica or
-// a report shows it.
+// During a split, the slot assignment already lists the child, which may not exist yet. So the child counts only once a
+// local replica or a report shows it.
 func (s Slots) groups(initialCount int, own []Replica, reports map[string]Report) int {
 	n := max(initialCount, len(s.Of))
 	if s.splitting() {

@@ -23,8 +23,10 @@ type backupWriter struct {
 }
 
 // backUp takes the next step for each backup that has a note in the group. For a new backup, it writes the group's
-// part. For a backup that is being deleted (BackupNote.Gone), it deletes the part. It returns false if a step failed or
-// the Raft term has changed.
+// part. For a backup that is being deleted (BackupNote.Gone), it deletes the part.
+//
+// It returns false if a step failed. It also stops and returns false if the Raft term has changed since this node
+// claimed the group's root, because the root must first be claimed for the new term.
 func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	for _, n := range r.Backups() {
 		if n.To != 0 && !n.Gone || n.Name == "" {
@@ -53,9 +55,9 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// backUpTo writes the group's part of a backup. It returns an upper bound for the numbers of the objects that the part
-// needs (see BackupNote.To), or 0 if it failed. It also returns a description of any objects that the part needs but
-// that are missing from the store.
+// backUpTo writes the group's part of a backup. A group numbers its cold objects in increasing order, and the first
+// result is a number above which the part needs no object (see BackupNote.To). That result is 0 if backUpTo failed. The
+// second result describes any objects that the part needs but that are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
@@ -83,9 +85,9 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	return part.To, part.BackupDamage
 }
 
-// unknownVersion differs from every real version of a group's metadata entries. A checkpoint writes these entries only
-// if their version differs from the last one written (published.metadata). Setting that field to unknownVersion
-// therefore forces the next checkpoint to write them.
+// unknownVersion is a value for published.metadata that forces the next checkpoint to write the group's metadata
+// entries. That field normally holds the version of the entries that were written last, and a checkpoint skips them if
+// they still have this version. No real version equals unknownVersion.
 const unknownVersion = ^uint64(0)
 
 // checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint references but that

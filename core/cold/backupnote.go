@@ -32,8 +32,9 @@ func (n BackupNote) Entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: BackupNotes + n.Name, Value: value}
 }
 
-// Command returns a command that replaces or removes the stored note n. The entry argument is the write to make. The
-// command is a compare-and-set: it fails if the note's stored version is no longer n.Version.
+// Command returns a command that writes the given metadata entry in place of the stored note. Pass n.Entry() to store
+// n, or that entry with a nil Value to remove the note. The command is a compare-and-set: it fails if the stored note's
+// version is no longer n.Version.
 func (n BackupNote) Command(entry stream.MetadataSet) *stream.Command {
 	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: entry.Key, Version: n.Version}}, Sets: []stream.MetadataSet{entry},

@@ -67,7 +67,8 @@ type backupLoader struct {
 }
 
 // nextDue returns when the loader should next read a backup to learn which objects it needs. It returns the zero time
-// if there is no such backup, or while a background task is running.
+// if no backup needs reading. It also does so while l.tasks is busy, because a read cannot start until the running task
+// has finished.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
@@ -85,9 +86,9 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 // Until the leader has read a backup, it keeps every object that the backup might need. Reading shows which objects the
 // backup really needs. So a backup is worth reading only while it blocks the deletion of some object.
 //
-// The first read is delayed by Manifest.Grace, because the backup can still change during that time. A former leader
-// that runs release 0.2 may overwrite the group's part with an earlier root, which needs different objects. If the
-// current leader had read the backup before that, it would not keep those objects.
+// After the leader first sees that the group's part is written, it waits for Manifest.Grace before it reads the backup.
+// During that time, a former leader that runs release 0.2 may still overwrite the part with an earlier root. That root
+// needs different objects, which a leader that had already read the backup would not keep.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -141,10 +142,12 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 	return false
 }
 
-// hasOnlyLiveDigests checks that a group's part of a backup leaks no deleted bytes through its digests. Each stream
-// entry stores the state of a running SHA-256 hash. That state includes up to 63 of the stream's last bytes in clear
-// text, because SHA-256 buffers an incomplete block. The result is false if the given state of the group shows that any
-// of those bytes have since been deleted or trimmed. It is also false after an error.
+// hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted bytes. A scrub uses
+// it to find the backups that still hold such bytes. The result is false after an error.
+//
+// A digest can reveal stream data. Each stream entry stores the internal state of a running SHA-256 hash, which
+// includes up to 63 of the stream's last bytes in clear text. The state argument is the group's current state. It shows
+// whether those bytes have been deleted or trimmed since the backup.
 //
 // Each of the part's tables is read separately. A merged read would return only each stream's newest entry, although
 // the older entries are still stored.
@@ -182,7 +185,7 @@ type backupParts struct {
 	until time.Time
 }
 
-// partsCacheTime is how long cached parts are used.
+// partsCacheTime is how long backupParts uses its cached copy of a backup before it reads the backup again.
 const partsCacheTime = time.Minute
 
 // neededOf returns the keys of the objects that a group must keep for a backup. There are two kinds:
@@ -190,9 +193,9 @@ const partsCacheTime = time.Minute
 //   - objects of this group that its descendants' parts need. Descendants are the groups that were split from it,
 //     directly or not.
 //
-// Normally the second kind is already safe from deletion, because the descendant holds a shared object reference to it.
-// But a restore drops that reference if no live stream uses the object, even if a backup still needs it. So the group
-// that owns the object must keep it for the backup.
+// Normally a descendant protects the second kind itself, by holding a shared object reference. But when the cluster is
+// restored from the object store, that reference is dropped if no live stream uses the object. A backup may still need
+// the object then. So the group that owns the object must keep it.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
@@ -249,9 +252,11 @@ func (c *backupParts) part(group uint32) *manifest.BackupPart {
 	return nil
 }
 
-// mayBorrow reports whether one group may reference cold objects that belong to another. The arguments borrower and
-// lender are the roots of these two groups. The result is true if the first group may have been split from the second,
-// directly or through other splits.
+// mayBorrow reports whether one group (borrower) might reference cold objects of another group (lender). Each group is
+// given by its root.
+//
+// A group can reference only its own objects and those of the groups that it was split from, directly or not. mayBorrow
+// estimates this ancestry from the groups' ids and slots. It errs towards true.
 func mayBorrow(store *manifest.Identity, borrower, lender *manifest.Root) bool {
 	if borrower.Group <= lender.Group || int(borrower.Group) < store.Groups {
 		return false

@@ -73,8 +73,11 @@ func (b *Budget) checkFull() {
 	}
 }
 
-// Admit returns ErrOverBudget if n more hot bytes would exceed the reject watermark. It reserves nothing, so the caller
-// must itself limit the bytes that Admit has accepted but that Add has not counted yet.
+// Admit returns ErrOverBudget if n more hot bytes would exceed the reject watermark.
+//
+// Admit reserves nothing: bytes count only once they are passed to Add. Concurrent appends could therefore each pass
+// the check, and exceed the watermark together. To prevent that, the caller should include in n the bytes that were
+// admitted earlier and are not added yet.
 func (b *Budget) Admit(n int64) error {
 	if b.hot.Load()+n > b.watermarks.Reject {
 		return ErrOverBudget
@@ -88,9 +91,9 @@ func (b *Budget) Wake() <-chan struct{} { return b.wake }
 // alarmAt arranges to wake the flusher when b.grown reaches the given value. That counter sums all increases of the hot
 // bytes, and never falls.
 //
-// An alarm on the hot bytes themselves could wake the flusher too late, because evictions and deletions can lower them
-// while the unflushed bytes rise. An alarm on b.grown cannot be late: neither the hot nor the unflushed bytes rise
-// faster than it does.
+// The flusher must wake when either the hot bytes or the unflushed bytes reach their watermark. Neither rises faster
+// than b.grown, so an alarm on b.grown is never late. An alarm on the hot bytes could be late. For example, they stay
+// level if evictions free as much as appends add, but the unflushed bytes rise.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

@@ -28,8 +28,8 @@ type rootClaimer struct {
 	outdated func(error) // see Manifest.Outdated
 }
 
-// tryClaim claims the root of a group, and reports whether this node may write it. Until the claim succeeds, the node
-// must neither write nor delete the group's objects, because another node may still lead.
+// tryClaim claims the root of a group, and reports whether this node may now write that root. Until the claim succeeds,
+// the node must neither write nor delete the group's objects, because another node may still lead.
 func (rc *rootClaimer) tryClaim(ctx context.Context, r *replica, term uint64) bool {
 	return rc.claimRoot(ctx, r, term) == nil
 }

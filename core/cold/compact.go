@@ -127,7 +127,7 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 // copyRanges starts a background task that plans a group's next compacted object and reads the ranges for it.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examined.marks
-	if !c.hasManifest { // with a manifest, an object that looks sparse may hold a large live table
+	if !c.hasManifest { // with a manifest, objects also hold tables, which Plan would mistake for unreferenced bytes
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
 	var ranges []coldobject.Range
@@ -150,8 +150,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// Record whether all readable stale objects have been emptied; a scrub waits for that. compaction.Plan always
-		// chooses stale objects first, so none is left if this plan reads from none.
+		// A scrub waits until no readable stale object has live ranges left, so record whether that is the case.
+		// compaction.Plan chooses such objects before all others. If this plan reads from none, there are none.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
@@ -169,10 +169,9 @@ var errNoDiskSpace = errors.New("the disk lacks space for the entries of the str
 // limitToDiskSpace shortens a compaction plan to fit the free space on the local disk. Moving a range takes disk space,
 // because the stream's entry is rewritten in the stream index.
 //
-// A shortened plan creates a small object, which the next compaction would copy again. That cost is justified only if
-// it removes deleted bytes. So the result for a plan that does not fit depends on its source objects:
-//   - If they are stale, the plan is shortened. If not even one copy fits, the error is errNoDiskSpace.
-//   - Otherwise the error is errNoDiskSpace.
+// A shortened plan creates a small object, which the next compaction would copy again. That cost is justified only to
+// remove deleted bytes. So a plan is shortened only if it copies from stale objects, and at least one of its copies
+// fits. For any other plan that does not fit, the error is errNoDiskSpace.
 func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale map[uint64]bool) ([]compaction.Copy, error) {
 	if c.movable == nil || len(plan) == 0 {
 		return plan, nil
@@ -222,9 +221,11 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 	})
 }
 
-// keepMoved delays the deletion of the objects that a compaction has copied from, because other nodes may still be
-// reading them. It does so only if Compaction.Shared is set. A store with a manifest does not need this, because its
-// grace period delays every deletion anyway.
+// keepMoved delays the deletion of the objects that a compaction has copied from. Other nodes may still be reading
+// them, and this node's pins do not cover those reads.
+//
+// It does nothing unless Compaction.Shared says that other nodes read the store. Shared is never set for a store with a
+// manifest, where the grace period delays every deletion anyway.
 func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	now := time.Now()
 	maps.DeleteFunc(r.sweep.moved, func(_ uint64, until time.Time) bool { return until.Before(now) })

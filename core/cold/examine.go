@@ -32,8 +32,9 @@ type examined struct {
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
 
-// due reports whether a search of the group's objects for deleted bytes should start. That is the case if a new day has
-// begun since the last search, or if examineAll was called.
+// due reports whether a new search of the group's objects for deleted bytes should start. That is the case if a new day
+// has begun since the last search, or if examineAll was called. The first search does not depend on this method; it
+// starts with the group's first compaction.
 func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day != dayOf(now) }
 
 // examineAll schedules a search for deleted bytes in all of the group's objects. The search starts as soon as this node
@@ -111,9 +112,9 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint's table that is no longer in use.
-// The group's state does not know which tables are in use. So the caller sets hasTable if this object holds one that
-// is.
+// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete table of a checkpoint. Only the root
+// knows which tables are in use; the group's state does not. So the caller sets hasTable if the current root references
+// a table in this object.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

@@ -19,16 +19,16 @@ const (
 	// finalAtOnce limits how many groups write their final checkpoint concurrently. Each of them holds one object in
 	// memory.
 	finalAtOnce = 8
-	// finalAttempts limits the attempts at one group's final checkpoint, so that a failing store does not delay the
-	// shutdown until its timeout.
+	// finalAttempts limits the attempts at one group's final checkpoint. Without a limit, a failing store would keep
+	// the node retrying for all the time that a shutdown is allowed to take.
 	finalAttempts = 4
 )
 
 var errUnverified = errors.New("the object store has not answered since this node started")
 
-// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. It writes one for
-// each key of the terms map. The keys are the groups whose last leader was this node, and the values are the Raft terms
-// in which it led them.
+// Finish writes the final checkpoints of a node that is stopping. Call it after Run has returned. The terms map selects
+// the groups: those that this node has led, and for which it knows of no newer leader. It maps each group to the Raft
+// term in which this node led it.
 //
 // Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final root may reference
 // objects that the group's state does not know. The next leader deletes those objects as orphans, but only after it has
@@ -91,8 +91,8 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	return false
 }
 
-// stoppedGroup wraps a group for its final checkpoint, while this node is stopping. Its Commit method proposes nothing
-// to Raft, and only remembers the number of the uploaded object.
+// stoppedGroup wraps a group for its final checkpoint, while this node is stopping and may have no quorum. Its Commit
+// method therefore proposes nothing to Raft. It only remembers the number of the uploaded object, for markFinal.
 type stoppedGroup struct {
 	Group
 	term    uint64
@@ -126,12 +126,12 @@ func (r *replica) isFinal() bool {
 // For any other checkpoint it does nothing.
 //
 // It also prevents data loss if the next leader runs release 0.2. A final root may reference stream data in objects
-// that were never committed through Raft. The next leader deletes those objects as orphans. That is safe only after it
-// has written a new checkpoint, which replaces this root.
+// that were never committed through Raft. The next leader deletes those objects as orphans, so it must first replace
+// this root with a new checkpoint. But release 0.2 writes no checkpoint if its state is at the same log index as the
+// root.
 //
-// Release 0.2 skips the new checkpoint if its own log index equals the root's. So if the root has such objects,
-// markFinal lowers the root's log index by one, which forces the checkpoint. It never lowers the index below that of
-// the previous root.
+// So if the root has such objects, markFinal lowers the root's log index by one. The root then looks outdated, and the
+// next leader replaces it. markFinal never lowers the index below that of the previous root.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

@@ -50,17 +50,18 @@ type Options struct {
 	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
 	ScanEvery   time.Duration // interval between scans for orphans; 0 means DefaultScanEvery
 
-	// Compress reports whether a group's new objects may be compressed, which requires that all their readers support
-	// compression. If the field is nil, no objects are compressed. The function must not block, and may be called
-	// concurrently.
+	// Compress reports whether a group's new objects may be compressed. It must return false while a node or edge that
+	// reads the objects may run a release without support for compression. If the field is nil, no objects are
+	// compressed. The function must not block, and may be called concurrently.
 	Compress func(group uint32) bool
 	// Movable returns how many of a group's flushed ranges a compaction may move to a new object now. The limit
 	// protects the node's disk: each move rewrites the stream's entry in the stream index, which takes space. Nil means
 	// no limit. It may be called concurrently.
 	Movable func(group uint32) int
 	// ScrubDigests removes trimmed bytes from the digests of a group's streams. A digest can hold such bytes, because
-	// its SHA-256 state buffers up to 63 of the stream's last bytes in clear text. ScrubDigests calls its last argument
-	// for each stream whose digest it could not clean. ScrubDigests runs on a background goroutine, and may be nil.
+	// its SHA-256 state buffers up to 63 of the stream's last bytes in clear text. If a stream's digest still holds
+	// trimmed bytes afterwards, ScrubDigests passes the stream's name to the callback named left. ScrubDigests runs on
+	// a background goroutine, and may be nil.
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
@@ -272,5 +273,5 @@ type FlushStats struct {
 	Orphans        stats.Counter // objects deleted as orphans
 }
 
-// Stats returns the counts so far.
+// Stats returns the current values of the Flusher's counters.
 func (f *Flusher) Stats() FlushStats { return stats.Snapshot(&f.count) }

@@ -37,9 +37,11 @@ type Publishable interface {
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root in the given term. The implementation must pass
-	// term and replacedID to manifest.Lineage.Pin, so that the lineage remembers who wrote the root last. replacedID
-	// identifies the leader that wrote the previous root, by the ID of its span in the lineage.
+	// Claimed is called after this replica has claimed the group's root in the given term. The claim has overwritten a
+	// root that an earlier leader wrote, and replacedID is the ID of that leader's span in the lineage.
+	//
+	// The implementation must pass term and replacedID to manifest.Lineage.Pin. The lineage then keeps this replica's
+	// span, which is needed to check the new root, and may drop the earlier leader's span.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
@@ -49,7 +51,8 @@ type Publishable interface {
 	// Published is called once the checkpoint from the last call of Cut is in the object store. Its arguments are the
 	// term and log index of the group's root.
 	Published(term, applied uint64)
-	// Urgent reports whether the next checkpoint should be written now, ahead of schedule.
+	// Urgent reports whether the next checkpoint should be written now, ahead of schedule. That is needed when more
+	// streams were deleted or changed since the last checkpoint than the heartbeat can list.
 	Urgent() bool
 	// Freeze returns an immutable view of the current state. The caller must release it.
 	Freeze() *stream.Snapshot
@@ -58,23 +61,24 @@ type Publishable interface {
 	// Backups returns the state's notes of named backups.
 	Backups() []BackupNote
 	// NoteBackup stores n in the group's state, as the note that tracks a backup. If n.Gone is set, it removes that
-	// backup's note instead. The change is conditional: it fails unless the stored note still has the version
-	// n.Version.
+	// backup's note instead. The change is a compare-and-set: it fails if the stored note has changed since the caller
+	// read it. n.Version is the version that the caller read, or 0 for a new note.
 	NoteBackup(ctx context.Context, n BackupNote) error
 }
 
 // Flushable is the part of Group that flushes use.
 type Flushable interface {
 	// Unflushed returns the number of stream bytes that are not in a cold object yet. An implementation may report a
-	// higher number to cause an earlier flush. It does so when stream entries use much memory, because an entry can
-	// leave memory only after its stream's bytes are flushed.
+	// higher number to cause an earlier flush. That helps if many streams each have a few unflushed bytes. Their stream
+	// entries then use much memory, and an entry can leave memory only after its stream's bytes are flushed.
 	Unflushed() int64
 
 	// Candidates returns the ranges to flush next. Their total size should not exceed the max argument by much, and
 	// must not exceed coldobject.MaxData. There is at most one range per stream, and it starts at the stream's first
 	// unflushed byte. The returned bytes must not change until Commit returns.
 	//
-	// The implementation chooses the streams, but must choose every stream eventually.
+	// The implementation chooses the streams. It must not starve any: every stream with unflushed bytes must be chosen
+	// eventually.
 	Candidates(max int64) []Chunk
 
 	// NextObject returns an object number that no replica of the group has ever returned, even before a restart. If a
@@ -96,10 +100,10 @@ type Sweepable interface {
 	Garbage() []uint64
 
 	// Sweep proposes a command that removes the given objects from the state's garbage list. After an error the outcome
-	// is unknown. The caller must first delete the group's own objects from the store.
-	//
-	// After a split, some of the objects may belong to the parent group. The caller must not delete those. Sweep tells
-	// the parent that this group no longer needs them.
+	// is unknown. What the caller must do first depends on which group owns an object:
+	//   - If this group owns it, the caller must delete it from the store.
+	//   - If the parent of a split owns it, the caller must not delete it. Sweep tells the parent that this group no
+	//     longer needs the object.
 	Sweep(ctx context.Context, objects []uint64) error
 
 	// Abandoned reports whether an object is certainly an orphan. When in doubt it returns false. It returns true only
@@ -108,8 +112,9 @@ type Sweepable interface {
 	//   - No proposal that names the object can still commit. This is certain for an object from an earlier term, once
 	//     the leader has applied a log entry of its own term.
 	//
-	// An implementation must read the term and check that it leads before it reads the state. Otherwise a replica could
-	// read an outdated state as a follower, become leader, and then treat that state as current.
+	// The order of an implementation's steps matters. It must first read the term and check that it leads, and only
+	// then read the state. In the other order, a follower could read an outdated state, then become leader, and report
+	// an object that the current state references.
 	Abandoned(object uint64) bool
 }
 

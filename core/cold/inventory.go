@@ -40,9 +40,9 @@ func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) 
 	return keys, nil
 }
 
-// Inventory finds objects that are missing from a store. It lists each group's objects only once, and caches that
-// listing. Use it only for roots that were written before its first use, because a later root may need objects that the
-// listing lacks.
+// Inventory finds the objects that a root needs but the store lacks. It lists each group's objects only once, and
+// caches that listing. So check only roots that were written before the Inventory's first use. A later root may need
+// objects that were uploaded after the listing.
 type Inventory struct {
 	objects objstore.Store
 	listed  map[string]bool // key prefixes that have been listed
@@ -57,8 +57,10 @@ func NewInventory(objects objstore.Store) *Inventory {
 // Missing returns the sorted keys of the objects that a root needs and the store lacks. It works in two steps:
 //  1. It checks the objects that hold the root's tables and metadata entries (root.Keys). If some are missing, it
 //     returns those, and skips step 2.
-//  2. It reads the tables to learn which objects hold stream data, and checks those objects. If a table is damaged,
-//     that is impossible, and Missing reports all of root.Keys as missing.
+//  2. It reads the tables to learn which objects hold stream data, and checks those objects.
+//
+// If a table is damaged, step 2 is impossible and the root is unusable. Missing then returns all of root.Keys, although
+// those objects exist.
 func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string, error) {
 	own := slices.Compact(slices.Sorted(slices.Values(root.Keys())))
 	if missing, err := v.absent(ctx, own); err != nil || len(missing) > 0 {
@@ -78,8 +80,8 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 // object would stall the flusher.
 //
 // A listing can omit an object that is being migrated between stores. So if the listing lacks a key, absent checks that
-// key with Stat. It stops making these checks once one object is confirmed missing. All further keys that the listing
-// lacks are then reported as missing too.
+// key with Stat. Once Stat has confirmed that one object is missing, the root is known to be incomplete. absent then
+// saves further requests, and trusts the listing for the remaining keys.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

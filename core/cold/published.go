@@ -23,8 +23,9 @@ const (
 type Manifest struct {
 	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
 	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
-	// Rewrite is how old a root's full table may get. After that, a checkpoint replaces all the root's tables with one
-	// new full table, provided that streams have changed since the old one was written. 0 means DefaultRewrite.
+	// Rewrite limits the age of a root's full table: its first table, which has all streams, whereas later tables have
+	// only changes. Once that table is older, a checkpoint replaces all the root's tables with one new full table,
+	// provided that streams have changed since. 0 means DefaultRewrite.
 	//
 	// Rewriting removes the old entries of deleted streams from the store. Those entries still contain deleted data,
 	// because a stream's digest holds up to 63 of its bytes in clear text.
@@ -69,7 +70,8 @@ type published struct {
 //   - the objects that the cut lists as garbage;
 //   - the objects that hold the tables or metadata entries of the previous root, or of a failed checkpoint.
 //
-// An object of either kind is kept if the new root or the cut still references it.
+// One object can hold both a table and stream bytes, and a new root can reuse older tables. So advance skips any of
+// these objects that the new root or a stream in the cut still needs.
 func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
@@ -93,9 +95,9 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 
 // releaseGarbage schedules the deletion of the objects that the cut lists as garbage.
 //
-// Call it when a checkpoint finds that no stream has changed, and so writes no new root. The stored root then describes
-// the same streams as the cut, so its streams do not need the cut's garbage either. If a new root was written, call
-// advance instead.
+// Call it instead of advance when a checkpoint finds that no stream has changed, and so writes no new root. The stored
+// root then describes the same streams as the cut. So the root needs a garbage object only if that object holds one of
+// its tables, and releaseGarbage skips such objects.
 func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {
@@ -107,8 +109,8 @@ func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 
 // orphan schedules the deletion of an object that looks like an orphan, because the group's state does not know it.
 //
-// It does nothing if the root references the object. An object that holds only tables or metadata entries is never
-// committed through Raft, so it looks like an orphan even while it is in use.
+// It does nothing if the object holds the root's tables or metadata entries. An object without stream bytes is never
+// committed through Raft, so the state does not know it even while the root needs it.
 func (p *published) orphan(key string, deleteAt time.Time) {
 	if !slices.Contains(p.root.Keys(), key) {
 		p.release(key, deleteAt)

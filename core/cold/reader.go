@@ -258,7 +258,7 @@ type ReadStats struct {
 	Failures stats.Counter // failed reads of ranges or indexes
 }
 
-// Stats returns the counts so far.
+// Stats returns the current values of the Reader's counters.
 func (r *Reader) Stats() ReadStats { return stats.Snapshot(&r.count) }
 
 func (c *ReadStats) read(length int, err error) {

@@ -78,8 +78,8 @@ func (c *reclaimer) overWatermark(unflushed int64) bool {
 }
 
 // fillsObject reports whether a group has enough unflushed bytes to fill an object. Such a group is flushed even if
-// memory is below the watermarks. This rule applies only to a store with a manifest, so the result is false for other
-// stores.
+// memory is below the watermarks. This rule applies only to a store with a manifest, where the next checkpoint would
+// upload those bytes anyway. For other stores the result is false.
 func (c *reclaimer) fillsObject(r *replica) bool {
 	return c.roots != nil && r != nil && r.Unflushed() >= c.uploads.objectBytes
 }
@@ -98,9 +98,9 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 // pickGroup returns the node's total of unflushed bytes, and the group to flush next, or nil. Among the groups that
 // this node can flush, it picks the one with the most unflushed bytes.
 //
-// It skips groups with few unflushed bytes, because flushing one would create a tiny object and free little memory. A
-// group needs more than flushWatermark / (4 * number of groups) bytes. If the store has a manifest, a group also
-// qualifies if its unflushed bytes fill an object.
+// It skips groups with few unflushed bytes, because flushing one would create a tiny object and free little memory.
+// Imagine the flush watermark divided evenly among the node's groups: a group needs more than a quarter of its part. If
+// the store has a manifest, a group also qualifies if its unflushed bytes fill an object.
 //
 // So pickGroup may find no group even if the total is above the flush watermark. Most unflushed bytes are then in
 // groups that this node cannot flush, for example because other nodes lead them.
@@ -150,8 +150,9 @@ func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 		return true
 	}
 	// Always claim the root of the lowest-numbered group first. This matters if two nodes run on copies of the same
-	// data directory. Both then compete for the same root, and the node that loses stops. If they claimed roots in
-	// different orders, each node could win some of the groups.
+	// data directory. A node stops when it loses a claim to the other. With a fixed order, both compete for the same
+	// root first, so one stops and the other goes on. With different orders, each could win one root and lose another,
+	// and both would stop.
 	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
 			c.roots.tryClaim(ctx, first, term)

@@ -15,7 +15,8 @@ import (
 	"ursula/core/stream"
 )
 
-// replica is the state that the flusher's jobs keep for one group. Only the goroutine of Flusher.Run uses it.
+// replica is what a Flusher remembers about one group for its background jobs: flushes, checkpoints, compactions,
+// sweeps and scrubs. Only the goroutine of Flusher.Run uses it.
 type replica struct {
 	Group
 	log   *slog.Logger
@@ -53,7 +54,8 @@ func (r *replica) commitObject(ctx context.Context, command stream.Flush) error 
 	return err
 }
 
-// commitFailed counts a failure and starts or extends the group's backoff.
+// commitFailed records that a command for the group could not be built or committed. It starts or extends the backoff
+// that pauses the group's background jobs.
 func (r *replica) commitFailed(err error) {
 	r.count.CommitFailures.Add(1)
 	if r.backoff.Fail(time.Now()) {
@@ -104,7 +106,8 @@ func (s *replicaSet) known() (groups []Group) {
 	return groups
 }
 
-// refresh updates s.all after groups were added or removed. Unchanged groups keep their state.
+// refresh updates s.all after groups were added or removed. A group that is still registered keeps its replica value,
+// and thus the progress of its background jobs.
 func (s *replicaSet) refresh() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"ursula/core/stream"
 )
 
-// scrubPause is the time between attempts at a step of a scrub. A scrub also uses it as a short grace period:
-// unreferenced objects are deleted after this delay.
+// scrubPause is how long a scrub waits before it tries an unfinished step again. It is also the grace period of
+// unreferenced objects during a scrub (see shortenGrace).
 const scrubPause = time.Second
 
 // scrubber runs the scrubs of the groups that this node leads. It does little work itself: it makes checkpoints,
@@ -108,7 +108,8 @@ func (s *scrub) fail(err error) (scrubStep, bool) {
 	return s.wait(err.Error())
 }
 
-// busy returns why a group cannot write an object now, or "".
+// busy returns the reason why the group cannot upload and commit a cold object now, as text for the scrub's report. It
+// returns "" if the group can.
 func (sc *scrubber) busy(r *replica) string {
 	switch now := time.Now(); {
 	case sc.uploads.putsBlocked(now):
@@ -121,8 +122,9 @@ func (sc *scrubber) busy(r *replica) string {
 	return ""
 }
 
-// beginScrub is the scrub step that rewrites the manifest's tables without the entries of deleted streams. It also
-// schedules a search for deleted bytes in all of the group's objects.
+// beginScrub is the scrub step that follows scrubDigests. It writes a checkpoint with one full table, because the older
+// tables may still have the entries of deleted streams. It also schedules a search for deleted bytes in all of the
+// group's objects.
 func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -137,7 +139,8 @@ func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool
 }
 
 // awaitCopies is the scrub step that waits for compaction to empty the stale objects, which hold deleted bytes. An
-// object is empty once its live bytes have been copied to a new one. Unreadable objects are not waited for.
+// object is empty once its live bytes have been copied to a new one. An unreadable object cannot be copied, so the step
+// does not wait for it. It is listed in ScrubReport.Damaged instead.
 func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool) {
 	if r.compaction.examined.all || !r.compaction.examined.clean {
 		if soon := time.Now().Add(scrubPause); r.compaction.due.After(soon) {
@@ -225,8 +228,9 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 }
 
 // findBackupsByObjects is the scrub step that reports which backups keep deleted stream bytes in the store. Some
-// objects could not be deleted because backups need them. This step reads their indexes. If an object holds deleted
-// stream bytes, the backups that need it are added to the scrub's report.
+// objects could not be deleted because backups need them. This step reads the list of stream ranges in each such object
+// (coldobject.Index). If an object holds deleted stream bytes, the backups that need it are added to the scrub's
+// report.
 //
 // This step looks only at stream data. The next one, findBackupsByTables, checks the backups' manifest tables.
 func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrubStep, bool) {
@@ -256,8 +260,8 @@ func (sc *scrubber) findBackupsByObjects(ctx context.Context, r *replica) (scrub
 	return s.wait("reading the objects of backups")
 }
 
-// withDeletedBytes returns the keys of those objects that hold bytes which the given state no longer needs. Damaged
-// objects are included, because their content is unknown.
+// withDeletedBytes selects from keys the objects that hold deleted or trimmed stream bytes, according to the given copy
+// of the group's state. It also selects damaged objects, because their content is unknown.
 func withDeletedBytes(ctx context.Context, from source, keys []string, state *stream.Snapshot) (found []string, err error) {
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)

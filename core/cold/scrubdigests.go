@@ -12,8 +12,8 @@ import (
 // The scrub steps in this file handle deleted bytes in digests.
 
 // scrubDigests is the scrub step that removes trimmed bytes from the digests of the group's streams. A digest can hold
-// such bytes, because SHA-256 buffers up to 63 bytes of input in clear text. Streams whose digests still hold trimmed
-// bytes afterwards are listed in the scrub's report.
+// such bytes, because SHA-256 buffers up to 63 bytes of input in clear text. The bytes cannot be removed while some
+// member runs a release that lacks this ability. The scrub's report then lists the affected streams.
 func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	if s.digestsScrubbed || sc.digests == nil {
@@ -32,9 +32,10 @@ func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bo
 	return s.wait("removing trimmed bytes from digests")
 }
 
-// findBackupsByTables is the scrub step that reports which backups keep deleted bytes in their manifest tables. Each
-// stream entry in a table has a digest, which holds up to 63 of the stream's last bytes in clear text. The previous
-// step, findBackupsByObjects, can miss such a backup, because it looks only at stream data.
+// findBackupsByTables is the scrub step that reports which backups still hold deleted bytes in their manifest tables. A
+// table has no stream data, but each of its stream entries has a digest. That digest holds up to 63 of the stream's
+// last bytes in clear text. The previous step, findBackupsByObjects, looks only at stream data, and so can miss such a
+// backup.
 func (sc *scrubber) findBackupsByTables(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	notes := slices.DeleteFunc(r.Backups(), func(n BackupNote) bool {

@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// ScrubReport describes the progress of a group's scrub. A scrub cannot always remove all deleted bytes. The fields
-// from Forked to Lent say what remains, with one field for each reason.
+// ScrubReport describes the progress of a group's scrub. A scrub cannot always remove all deleted bytes. Forked,
+// Expired, Digests, Damaged, Backups and Lent each describe the bytes that remain for one reason.
 type ScrubReport struct {
 	Group   uint32
 	Done    bool

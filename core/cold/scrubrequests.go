@@ -11,7 +11,8 @@ import (
 // the leader of another group during that time, it scrubs that group too.
 const scrubLease = time.Minute
 
-// scrubs passes scrub requests to the flusher's goroutine, and progress reports back to the callers.
+// scrubs is the state that the callers of Scrub, Scrubbed and ExamineAll share with the goroutine of Flusher.Run. The
+// callers leave their requests in it, and that goroutine leaves its progress reports.
 type scrubs struct {
 	mu         sync.Mutex
 	ticket     uint64 // sequence number of the newest request
@@ -33,8 +34,11 @@ func (f *Flusher) Scrub() (ticket uint64) {
 	return s.ticket
 }
 
-// Scrubbed returns the reports of the scrubs that began after Scrub returned the given ticket, sorted by group. While
-// the caller keeps polling, groups whose leadership moves to this node are scrubbed too.
+// Scrubbed reports the progress of the request for which Scrub returned the given ticket. The result has one report for
+// each group whose scrub began after that call, sorted by group.
+//
+// Each call also keeps the request active for another scrubLease. So while the caller keeps polling, this node also
+// scrubs the groups that it begins to lead.
 func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	defer f.Kick()
 	s := &f.scrubs

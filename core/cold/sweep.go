@@ -12,8 +12,9 @@ import (
 	"ursula/core/stream"
 )
 
-// These limits keep one sweep short, because checkpoints have to wait until it ends. Flushes do not have to wait: the
-// sweeper runs any that are needed after each deletion.
+// These limits keep one sweep short. The sweep runs on the goroutine that also writes checkpoints, so these must wait
+// until it ends. Flushes are not held up in this way, because after each deletion the sweeper runs those that are
+// needed.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
@@ -93,8 +94,9 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 // sweepOne deletes garbage and orphans of one group, and reports whether it called the object store.
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
-	// With a manifest, scan needs r.published, which is set while this node has a claim on the group's root. The caller
-	// has checked it, but it may be nil by now: collect also runs flushes, and a failed flush can give up the claim.
+	// With a manifest, scan needs r.published, which is non-nil only while this node holds its claim on the group's
+	// root. The caller has checked that, but it must be checked again: collect runs flushes between its deletions, and
+	// this node may give up the claim if one of them fails.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -104,17 +106,19 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 
 // resetScans schedules another scan for orphans in each group.
 //
-// If the store has a manifest, a leader repeats a group's scan only until it has done two, because listing such a store
-// costs money. One scan is not enough, because a former leader's uploads can arrive after it.
+// If the store has a manifest, resetScans skips the groups that this leader has already scanned twice, because listing
+// such a store costs money. The second scan is needed because a former leader's uploads can arrive after the first.
 func (s *sweeper) resetScans() {
 	for _, r := range s.replicas.all {
 		r.sweep.scanned = r.sweep.scanned && s.manifest != nil && r.sweep.scans > 1
 	}
 }
 
-// collect advances a batch of garbage through its steps: select it, wait for its readers, delete it, and remove it from
-// the state. Objects are deleted before they are removed from the state, so that after a crash the state still lists
-// the objects left to delete. It reports whether it called the object store.
+// collect deletes a batch of garbage, and reports whether it called the object store. It selects the batch, and returns
+// early if reads may still use it. A later call then continues with the same batch.
+//
+// collect first deletes the objects from the store, and only then removes them from the group's garbage list. So after
+// a crash, that list still has every object that remains to be deleted.
 func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	if r.sweep.retired == nil && !s.retire(r) {
 		return false
@@ -142,7 +146,8 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	return true
 }
 
-// checkUnneeded asserts that neither the root nor the leader's state needs an object.
+// checkUnneeded asserts that the object with the given key is safe to delete: neither the root nor the leader's state
+// references it.
 func (r *replica) checkUnneeded(key string) {
 	invariants.Check(!slices.Contains(r.published.root.Keys(), key), "the root names no object that is deleted")
 	if id, ok := coldobject.ParseKey(key); ok {
@@ -194,8 +199,9 @@ func (s *sweeper) retire(r *replica) bool {
 	return true
 }
 
-// deletable returns the keys of up to maxGarbage objects that may be deleted now. The group's state does not reference
-// these objects. If the store has a manifest, neither the root nor a backup needs them.
+// deletable returns the keys of up to maxGarbage objects that may be deleted now. An object qualifies if no stream
+// references it and its grace period, if any, has ended. If the store has a manifest, the object must also be needed by
+// neither the root nor a backup.
 func (s *sweeper) deletable(r *replica) (keys []string) {
 	if s.manifest != nil {
 		return slices.DeleteFunc(r.published.deletable(time.Now(), r.pinned(), maxGarbage), func(key string) bool {
@@ -212,9 +218,12 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 	return keys
 }
 
-// scan lists the store to find orphans, such as uploads that an earlier leader never committed. Without a manifest it
-// deletes them; with one, it schedules their deletion. A former leader's upload can arrive after the first scan, so the
-// scan is repeated after Options.ScanEvery.
+// scan lists the store to find orphans, such as uploads that an earlier leader never committed. If the store has no
+// manifest, scan deletes them at once. Otherwise it schedules their deletion for after the grace period, because
+// readers of an older root may still need them.
+//
+// A former leader's upload can arrive after the first scan. So the scan is repeated after Options.ScanEvery (see
+// resetScans).
 func (s *sweeper) scan(ctx context.Context, r *replica) {
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
@@ -278,8 +287,8 @@ func (s *sweeper) remove(ctx context.Context, key string) bool {
 // fence turns the objects that this leader has uploaded but not committed into orphans, by ensuring that they can never
 // be committed. It also schedules a scan for orphans, so that the sweeper deletes them.
 //
-// To do so, fence commits an empty flush with a new object number. The state accepts objects only in increasing order
-// of their numbers, so it rejects all lower numbers from then on.
+// To do so, fence commits an empty flush with a new object number. The group's state accepts objects only in increasing
+// order of their numbers. So from then on it rejects the commit of any object that was numbered earlier.
 //
 // Without fence, an object whose commit failed would be deleted late:
 //   - The leader could not rule out a delayed commit, so the object would stay until the next term.

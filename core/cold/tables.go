@@ -39,9 +39,11 @@ func keptTables(tables []manifest.Table) int {
 	return kept
 }
 
-// hasTables reports whether all objects that hold the root's tables exist. Only objstore.ErrNotFound makes the result
-// false; after any other error, the object is assumed to exist. A wrong assumption is harmless, because the checkpoint
-// fails anyway while the store is down.
+// hasTables reports whether all objects that hold the root's tables exist. If one is missing, the next checkpoint
+// cannot build on these tables, and must write a full table.
+//
+// After any error other than objstore.ErrNotFound, hasTables assumes that the object exists. That is harmless, because
+// no checkpoint can be written anyway while the store is down.
 func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool {
 	for _, object := range tablesOf(root) {
 		key := coldobject.ID{Group: root.Group, Object: object}.Key()
@@ -97,9 +99,9 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	return t.table, t.layout.store(ctx)
 }
 
-// tableBuilder writes one table of a checkpoint. It buffers the table's blocks, and uploads them as a separate cold
-// object whenever they fill one. When the table is complete, the remaining blocks go into the checkpoint's last object,
-// together with any stream data that has not been uploaded yet.
+// tableBuilder writes one table of a checkpoint. It buffers the table's blocks. Whenever the buffer reaches the target
+// size of a cold object, it uploads these blocks as an object of their own. When the table is complete, the remaining
+// blocks go into the checkpoint's last object, together with any stream data that has not been uploaded yet.
 type tableBuilder struct {
 	layout layout
 	writer manifest.TableWriter

@@ -33,14 +33,17 @@ func newUploader(o *Options, c *atomic.Pointer[claim], count *FlushStats) *uploa
 	return u
 }
 
-// putsBlocked reports whether uploads must wait: the object store is failing, or is not yet verified to belong to this
-// cluster.
+// putsBlocked reports whether uploads must wait. They wait during the backoff after a failed upload. If the store has a
+// manifest, they also wait until this node has verified that the store belongs to this cluster.
 func (u *uploader) putsBlocked(now time.Time) bool {
 	return u.claim != nil && u.claim.Load() == nil || u.puts.Closed(now)
 }
 
-// storeObject uploads ranges as one cold object and commits their locations. It logs errors and starts the backoff
-// itself. After an error, the commit may still be applied later.
+// storeObject uploads the chunks as one cold object, and records their locations in the group's state.
+//
+// After an error, the caller need not log it or back off. storeObject has already started the backoff: that of all
+// uploads if the upload failed, and otherwise that of the group. A commit that returned an error may still be applied
+// later.
 func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
 	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
 	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
@@ -93,7 +96,7 @@ func (u *uploader) putFailed(ctx context.Context, key string, err error) {
 	u.puts.failed(ctx, "put", err)
 }
 
-// rangesOf returns chunks as ranges of a cold object.
+// rangesOf converts the hot bytes that are to be flushed into the form from which coldobject.Build builds an object.
 func rangesOf(chunks []Chunk) []coldobject.Range {
 	ranges := make([]coldobject.Range, len(chunks))
 	for i, c := range chunks {
@@ -102,7 +105,8 @@ func rangesOf(chunks []Chunk) []coldobject.Range {
 	return ranges
 }
 
-// pack builds a cold object from ranges, and the command that records it.
+// pack builds a cold object from ranges. It also returns the flush command to propose after the upload, which tells the
+// group's state where in the object each stream range is.
 func (u *uploader) pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
 	s, err := coldobject.Build(id, ranges)
 	if err != nil {
@@ -128,14 +132,16 @@ func payload(f stream.Flush) int64 {
 	return int64(n)
 }
 
-// storeGate pauses one kind of request to the object store, such as uploads, after a request of that kind has failed.
-// It logs the start and the end of an outage. (It is unrelated to fence.Gate and to a bucket's creation fence.)
+// storeGate is the backoff for one kind of request to the object store, such as uploads. After such a request has
+// failed, further ones pause. storeGate logs the start and the end of an outage. Despite its name, it is unrelated to
+// creation fences and to fence.Gate.
 type storeGate struct {
 	backoff.Gate
 	log *slog.Logger
 }
 
-// failed starts or extends the backoff, unless the request failed because ctx was canceled.
+// failed records a failed request, and starts or extends the pause for requests of its kind. It does nothing if ctx is
+// done, because the failure then says nothing about the store.
 func (g *storeGate) failed(ctx context.Context, op string, err error) {
 	if ctx.Err() == nil && g.Fail(time.Now()) {
 		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)

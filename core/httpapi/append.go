@@ -50,8 +50,9 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 	a.respond(w, r, &c, &result, err)
 }
 
-// prepare completes c from the headers and the body of r. It reads the body into b, which owns c.Data.
-// It may wait for the client and for memory.
+// prepare fills in the append command c from the headers and the body of r. It reads the body into b, and c.Data then
+// points into b's buffer, so b must not be released while c is in use. It may block until the client has sent the body,
+// or until memory for the body is free.
 func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) error {
 	if err := appendHeaders(c, r.Header); err != nil {
 		return err
@@ -63,7 +64,7 @@ func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) error {
 	return appendBody(c, b, r)
 }
 
-// respond writes the response for the outcome of an append. It does not call the store.
+// respond writes the response to an append, given the result and the error of its command.
 func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Command, result *stream.Result, err error) {
 	if err != nil {
 		a.errs.fail(w, r, err, *result)
@@ -122,8 +123,8 @@ func appendHeaders(c *stream.Command, head http.Header) (err error) {
 	return err
 }
 
-// appendBody sets the command's data and content type. It ignores the content type of a request that has no body and
-// only closes the stream.
+// appendBody sets the command's data and content type. A request without a body must close the stream. Such a request
+// has no data to describe, so its Content-Type is ignored.
 func appendBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		if !c.Close {
@@ -226,10 +227,10 @@ func isLateDuplicate(c *stream.Command, result *stream.Result) bool {
 	return result.Duplicate && c.Producer.Seq < result.Producer.Seq
 }
 
-// alignDuplicate corrects the result of a late duplicate (see isLateDuplicate). Such a result is inconsistent: it has
-// the record numbers of the original append, but the offset of the producer's newest append. alignDuplicate looks up
-// the offset at which the original append ended, and puts that into the result. If the lookup fails or takes too long,
-// it removes the record numbers instead.
+// alignDuplicate corrects the result for a producer's retry of an append that is not its newest (see isLateDuplicate).
+// Such a result is inconsistent: it has the record numbers of the original append, but the offset of the producer's
+// newest append. alignDuplicate looks up the offset at which the original append ended, and puts that into the result.
+// If the lookup fails or takes too long, it removes the record numbers instead.
 func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result *stream.Result) {
 	if !isLateDuplicate(c, result) || !result.Records.Known() {
 		return

@@ -32,8 +32,9 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 	return grant, nil
 }
 
-// ask consults the access policy, like Ask. Unlike Ask, it does not record which client uses the connection, and it
-// leaves Grant.Client empty if the policy does.
+// ask is the part of Ask that consults the access policy. It is enough for further checks in a request that has already
+// passed Ask. Unlike Ask, it does not record which client uses the connection, and it does not fill in an empty
+// Grant.Client.
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)
@@ -100,8 +101,11 @@ type revocable struct {
 	aborted atomic.Bool
 }
 
-// untilRevoked wraps w in a response that ends when the grant is revoked. A live read passes endWait, which must
-// interrupt its wait without blocking. The caller must call stop before its handler returns.
+// untilRevoked wraps w in a ResponseWriter whose writes fail after the grant is revoked. The caller must call stop
+// before its handler returns.
+//
+// A live read also passes endWait, and other reads pass nil. endWait is called on a revocation, and must make the read
+// stop waiting for new data. It must not block.
 func untilRevoked(w http.ResponseWriter, grant access.Grant, endWait func()) (_ http.ResponseWriter, stop func()) {
 	if grant.Watch == nil {
 		return w, func() {}

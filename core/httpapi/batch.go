@@ -172,7 +172,8 @@ func splitFrames(body []byte) (frames [][]byte, err error) {
 
 var errFrames = errors.New("body is not a sequence of frames, each behind its length in four bytes")
 
-// batchEnds returns the index in the batch's data at which each append ends. It skips appends that were invalid.
+// batchEnds returns where each valid append of a batch ends, in bytes from the start of the batch's data. Invalid
+// appends are skipped, because they are not part of that data.
 func batchEnds(results []*frameResult) (ends []uint64) {
 	for _, a := range results {
 		if a.end > 0 {

@@ -73,7 +73,8 @@ func (b *body) tooLong(limit int64) error {
 	return fmt.Errorf("%w: this kind of request allows %d bytes", errBodyTooLong, limit)
 }
 
-// readFrom reads the given number of bytes from source, or reads until EOF if length is negative.
+// readFrom reads length bytes from source into b.data, or reads until EOF if length is negative. It fails if the body
+// has more than limit bytes.
 func (b *body) readFrom(ctx context.Context, source io.Reader, length, limit int64) error {
 	for marked := 0; ; {
 		if size := b.sizeFor(length); size > cap(b.data) {
@@ -178,7 +179,8 @@ func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 }
 
 // release gives up the body's memory reservation. If reuse is true, it also returns the buffer to the pool. Pass false
-// if b.data may still be in use, for example by a store write that returned an error, or by a proxy.
+// if b.data may still be in use, for example by a proxy, or by a store.Writer call that returned an error while its
+// command is still in progress.
 func (b *body) release(reuse bool) {
 	b.mem.release()
 	if reuse {

@@ -100,8 +100,9 @@ func sameStart(a, b *stream.Info) bool {
 	return a.Snapshot == b.Snapshot && a.ID == b.ID && a.First == b.First
 }
 
-// tryBootstrap makes one attempt to fill b: it opens a page for the stream's snapshot, if one is needed, and a page for
-// the messages after it. The caller must release b, even after an error.
+// tryBootstrap makes one attempt to fill b: it opens a page for the stream's snapshot, and a page for the messages
+// after it. There is no snapshot page if the stream has no snapshot, or if the request has the parameter "after". The
+// caller must release b, even after an error.
 func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
 	if b.info, err = h.present.Head(r.Context(), name); err != nil {
 		return err

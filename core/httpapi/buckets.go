@@ -263,8 +263,9 @@ const (
 	purgeConcurrency = 32 // streams
 )
 
-// purge deletes a bucket and all its streams, including those that clients create meanwhile. A failure does not
-// restore deleted streams. It returns context.DeadlineExceeded if it cannot delete all streams within purgeTime.
+// purge deletes a bucket and all its streams, including those that clients create meanwhile. It is not atomic: if it
+// fails, the streams that it has deleted so far stay deleted. It returns context.DeadlineExceeded if it cannot delete
+// all streams within purgeTime.
 func (h *bucketHandler) purge(ctx context.Context, bucket string) error {
 	ctx, cancel := context.WithTimeout(ctx, purgeTime)
 	defer cancel()
@@ -316,7 +317,7 @@ func (h *bucketHandler) deleteStreams(ctx context.Context, bucket string) error 
 	}
 }
 
-// checkBucket returns an error unless a bucket exists.
+// checkBucket returns an error unless the named bucket exists. The built-in bucket always exists.
 func checkBucket(ctx context.Context, buckets Buckets, bucket string) (err error) {
 	if bucket != stream.DefaultBucket {
 		_, err = buckets.Get(ctx, bucket)

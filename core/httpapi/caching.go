@@ -10,7 +10,8 @@ import (
 	"ursula/core/store"
 )
 
-// caching holds the values of Cache-Control for the kinds of responses.
+// caching holds one Cache-Control value for each kind of response to a read. caching.control chooses the value for a
+// page.
 type caching struct {
 	page   []string // a page that never changes, because the URL's offset identifies its bytes
 	first  []string // a page from position 0, which changes if the stream is recreated
@@ -94,9 +95,11 @@ func (c *caching) control(q *query, page *store.Page) []string {
 	return c.page
 }
 
-// The Stream-Cursor header of a live response is normally the number of periods of length cursorInterval since
-// cursorEpoch. The client sends the value back in its next URL, which keeps caches from repeating an old response
-// (PROTOCOL.md 10.1). If the client's value has already reached that number, cursors.next adds at most maxJitter to it.
+// A client copies the Stream-Cursor header of a live response into its next URL. The value keeps changing, so that a
+// cache cannot answer with an old response (PROTOCOL.md 10.1).
+//
+// The value is normally a clock that ticks once per cursorInterval. If the client's value has already reached that
+// clock, cursors.next returns a higher value than the client's, by at most maxJitter.
 const (
 	cursorInterval = 20 * time.Second
 	maxJitter      = uint64(time.Hour / cursorInterval)
@@ -109,7 +112,8 @@ const cursorEpoch = 1728432000
 // cache does not answer with an old response.
 type cursors struct{ now func() time.Time }
 
-// interval returns the number of whole periods of length cursorInterval that have passed since cursorEpoch.
+// interval returns the Stream-Cursor value for the current time. It is the number of whole periods of 20 s
+// (cursorInterval) that have passed since cursorEpoch.
 func (c cursors) interval() uint64 {
 	return uint64(max(0, c.now().Unix()-cursorEpoch)) / uint64(cursorInterval/time.Second)
 }
@@ -118,7 +122,7 @@ func (c cursors) interval() uint64 {
 // client sent in its request, or 0 if it sent none. The result must be greater than that value. Otherwise the client
 // could repeat its URL, and get the same response from a cache again.
 //
-// Normally the result is the number of the current time interval. If the client's value has already reached that
+// Normally the result is c.interval(), which grows by one every 20 s. If the client's value has already reached that
 // number, next counts up from the client's value to the first one that isStop accepts. All clients at one position stop
 // at the same values. So clients that sent different values soon get the same one, and a cache can collapse their
 // requests.
@@ -174,7 +178,8 @@ func matchesLine(line, tag string) bool {
 	}
 }
 
-// cutTag cuts a quoted tag off the front of a list.
+// cutTag splits a list of entity tags into the quoted tag at its start and the rest. ok is false if the list does not
+// begin with a complete quoted tag.
 func cutTag(list string) (tag, rest string, ok bool) {
 	if !strings.HasPrefix(list, `"`) {
 		return "", "", false

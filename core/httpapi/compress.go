@@ -66,8 +66,9 @@ func weight(parameters string) float64 {
 	return q
 }
 
-// compressor gzips a response body, one piece of a page at a time. Normal gzip keeps a window of earlier data, but
-// compressor keeps nothing between pieces. So a slow client ties up only the memory of one piece.
+// compressor gzips a response body, one piece of a page at a time. An ordinary gzip writer keeps a window of earlier
+// data for as long as the response lasts. compressor compresses each piece independently and keeps no window, so a slow
+// client ties up only the memory of one piece.
 type compressor struct {
 	zip *gzip.Writer
 	out bytes.Buffer

@@ -44,7 +44,7 @@ func parseTags(lines []string) (tags []string, err error) {
 	}
 }
 
-// headerTags is parseTags for a request header.
+// headerTags parses the named request header with parseTags. Its error names the header, and wraps errHeader.
 func headerTags(head http.Header, name string) ([]string, error) {
 	tags, err := parseTags(head[name])
 	if err != nil {
@@ -169,7 +169,8 @@ func appendedTag(c *stream.Command, result stream.Result) string {
 	return resultTag(&result)
 }
 
-// explainCondition sets the headers that describe a stream after a failed precondition.
+// explainCondition adds the stream's current state to the response for a failed precondition: its entity tag, its tail,
+// and whether it is closed.
 func explainCondition(head http.Header, result *stream.Result) {
 	if result.Info == nil {
 		return

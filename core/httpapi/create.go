@@ -132,7 +132,8 @@ func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }
 
-// maxTTL is the longest TTL, in seconds. It is chosen so that the TTL in milliseconds is still at most maxInteger.
+// maxTTL is the longest TTL, in seconds. Even in milliseconds, such a TTL is an integer that JavaScript represents
+// exactly (see maxInteger).
 const maxTTL = maxInteger / 1000
 
 // parseExpiry parses Stream-TTL or Stream-Expires-At, and refuses both together.
@@ -217,7 +218,8 @@ func parseSource(from, bucket string) (stream.Name, error) {
 	return t.name, nil
 }
 
-// forkSourceError converts an error from reading a fork's source into the error for the create request.
+// forkSourceError converts an error from reading a fork's source into the error for the request that creates the fork.
+// A soft-deleted source becomes a conflict (409). Status 410 would wrongly say that the fork itself is gone.
 func forkSourceError(err error) error {
 	if errors.Is(err, stream.ErrGone) {
 		return stream.ErrForkConflict

@@ -12,7 +12,8 @@
 //   - every response carries the security headers, including error responses;
 //   - no request waits forever, whether for memory, for new data on a live connection, or for a client that reads
 //     slowly. Package pace limits the wait for a slow request body;
-//   - an SSE event is encoded once and shared by its readers, except where a client needs its own Stream-Cursor value.
+//   - an SSE event is encoded once and shared by its readers, unless a reader needs different bytes, for example its
+//     own Stream-Cursor value (eventEncoder.shared lists the cases).
 //
 // The package reads and writes streams through the interfaces of package store, and waits at tails through package
 // feed. It does not know nodes, groups, Raft or S3.

@@ -109,8 +109,8 @@ var errorTable = problem.Access(
 // errorWriter responds with errors, and logs those that are the server's fault.
 type errorWriter struct{ log *slog.Logger }
 
-// fail responds with err. For some errors the protocol requires additional headers, whose values come from the given
-// result.
+// fail sends the error response for err. Some errors need headers that describe the stream, such as the tail of a
+// closed stream. fail takes their values from result, the result of the failed command.
 func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, result stream.Result) {
 	if isTemporary(errorTable.Match(err).Status) && isReconnect(r) {
 		tryLater(w)
@@ -143,7 +143,7 @@ func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, res
 	}
 }
 
-// isTemporary reports whether the same request may succeed soon.
+// isTemporary reports whether an HTTP error status means that a retry of the request may succeed soon.
 func isTemporary(status int) bool {
 	return status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests
 }
@@ -186,7 +186,9 @@ func problemOf(err error) problem.Problem {
 	return rule.Problem(err.Error())
 }
 
-// abort breaks the connection of a response that cannot be completed.
+// abort breaks off a response that has begun but cannot be completed. It is too late for an error status, and the
+// client must not mistake the partial body for a complete one. abort panics with http.ErrAbortHandler, and so does not
+// return.
 func (e errorWriter) abort(r *http.Request, err error) {
 	if !errors.Is(err, context.Canceled) {
 		e.log.WarnContext(r.Context(), "response cannot be completed", "path", r.URL.Path, "error", err)

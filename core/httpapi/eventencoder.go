@@ -51,7 +51,8 @@ func (enc *eventEncoder) sent() uint64 { return enc.pos - uint64(enc.nHeld) }
 // next returns the offset after the bytes that were sent, where a reconnect would resume.
 func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
 
-// exceeds reports whether any of the stream changes has more bytes than the client allows in one SSE event.
+// exceeds reports whether any of the entries is too large for the client's limit on the bytes of one SSE event. Each
+// entry is one change of the stream, such as an append, as the change feed delivers it.
 func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	return enc.limit > 0 && slices.ContainsFunc(entries, func(e *feed.Entry) bool {
 		return e.To-e.From+uint64(enc.nHeld) > enc.limit
@@ -66,8 +67,9 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 //   - the client needs its own Stream-Cursor value;
 //   - the change has no data.
 //
-// The last case is for a fork that is closed before anything was appended to it. The client must get the fork's tail
-// offset, which then still has the incarnation of the source. The shared encoding would have the fork's incarnation.
+// A change without data needs its own encoding because it may close a fork that has no bytes of its own. The tail of
+// such a fork is at the end of its inherited bytes, so the tail's offset must have the source's incarnation. The shared
+// encoding would put the fork's incarnation into that offset.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -193,9 +195,11 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	return out
 }
 
-// sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers. That shared value is
-// the number of the current time interval. A client that needs a higher value has its own, in enc.cursor. Once the
-// shared value exceeds enc.cursor, sharesCursor clears that field, and the client shares the value again.
+// sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers. That shared value
+// comes from the clock, and grows by one every 20 s (see cursors.interval).
+//
+// A client must get a higher value than the one that it sent. If the shared value is too low for that, the client has
+// its own, in enc.cursor. Once the shared value exceeds enc.cursor, sharesCursor clears that field.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

@@ -137,8 +137,8 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 }
 
 // checkList parses the list of streams to follow, and authorizes each stream. A long list takes milliseconds of CPU
-// time, and even a client without a credential can send one. So the server checks only a few long lists at a time, and
-// the others wait.
+// time, and even a client without a credential can send one. To keep such clients from using up the CPU, the server
+// checks only a few long lists at a time. Other requests with long lists wait for their turn.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
 	if b.mem.all > 0 { // the body is larger than freeBody
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
@@ -230,7 +230,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	f.list.Run(ctx, f.refusals.release)
 }
 
-// Interrupt ends the request because other requests need its memory.
+// Interrupt implements interrupter. It is called when other requests need this request's memory, and ends the request.
 func (f *followRequest) Interrupt() { f.slot.Evict() }
 
 // reserve implements follow.Client.Reserve.

@@ -29,9 +29,11 @@ func newFrameEncoders(c cursors) *frameEncoders {
 	return &frameEncoders{current: newEncoders(c.interval, false), legacy: newEncoders(c.interval, true), cursors: c}
 }
 
-// newEncoders returns one encoder for each sse.Encoding. The interval function returns the number of the current time
-// interval, which the encoders put into control events as the Stream-Cursor value. If legacy is true, the events have
-// legacy offsets.
+// newEncoders returns one encoder for each sse.Encoding. If legacy is true, the events have legacy offsets.
+//
+// The encoders call interval to get the cursor value for each control event. That value is a counter that rises by one
+// every cursorInterval. A client copies it into its next URL. So the URL changes over time, and a cache cannot keep
+// answering with an old response (see cursors).
 func newEncoders(interval func() uint64, legacy bool) [3]encoder {
 	var encoders [3]encoder
 	for i := range encoders {

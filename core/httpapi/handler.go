@@ -15,9 +15,9 @@ import (
 	"ursula/docs"
 )
 
-// Handler is the http.Handler that serves the Durable Streams Protocol. Do not mount it in an http.ServeMux, which
-// redirects paths with "//" and dot segments. The HTTP server must disconnect clients that do not read their responses
-// (see package pace).
+// Handler is the http.Handler that serves the Durable Streams Protocol. Do not mount it in an http.ServeMux. A ServeMux
+// redirects a path with "//", "." or ".." to the cleaned path, which would turn an invalid stream name into the name of
+// another stream. The HTTP server must disconnect clients that do not read their responses (see package pace).
 //
 // Handler itself only routes requests. Each kind of request has its own handler type, and New creates those handlers.
 type Handler struct {
@@ -42,7 +42,7 @@ type Handler struct {
 	parts map[string]func(http.ResponseWriter, *http.Request, target) error
 }
 
-// New returns a handler. Call Drain before the program ends.
+// New returns a handler. Call Drain before the program exits, so that open requests finish and live reads end cleanly.
 func New(opts Options) *Handler {
 	o := opts.withDefaults()
 	var (
@@ -112,9 +112,9 @@ func New(opts Options) *Handler {
 // LiveReaders is the number of long-polls and SSE connections that are open.
 func (h *Handler) LiveReaders() int { return int(h.tracker.live.Load()) }
 
-// Drain refuses new requests with 503, ends live reads cleanly, and returns when all
-// requests are done, or with ctx's error. Keep the listener open until it returns, so that
-// clients get the 503.
+// Drain makes the handler refuse new requests with status 503, and ends live reads cleanly. It then waits until all
+// requests are done. If ctx ends first, it returns ctx's error. Keep the listener open until Drain returns, so that new
+// clients get the 503 instead of a connection error.
 func (h *Handler) Drain(ctx context.Context) error { return h.tracker.drain(ctx) }
 
 // Root is the path below which streams of the built-in bucket live.

@@ -146,8 +146,9 @@ func safeContentType(contentType string) string {
 }
 
 // runsScripts reports whether browsers may run scripts in content of this type. Such content must be served in a
-// sandbox, or its scripts could read and write all other streams. The result is true for any content type with a comma,
-// such as "text/plain, text/html", because browsers use the type after the comma.
+// sandbox. All streams share the server's origin, so a script stored in one stream could otherwise read and write all
+// others. The result is true for any content type with a comma, such as "text/plain, text/html", because browsers use
+// the type after the comma.
 func runsScripts(contentType string) bool {
 	media := stream.MediaType(contentType)
 	return media == "text/html" || media == "text/xsl" ||

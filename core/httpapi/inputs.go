@@ -20,15 +20,18 @@ type input struct {
 	where    string // hint for the error message: where the input is valid
 }
 
-// A known header or query parameter is normally refused on a route that does not use it. These sets of routes serve to
-// define the exceptions, where it is ignored instead:
+// These sets of routes are used to define the inputs below.
+//
+// A known header or query parameter is normally refused on a route that does not use it. In three cases it is ignored
+// instead:
 //   - reads of a stream ignore the headers meant for writes;
 //   - appends and deletes ignore the headers meant for creating a stream;
 //   - writes ignore the parameters that limit reads.
 //
-// The TypeScript and Python clients need these exceptions. In these libraries, an application configures headers and
-// parameters on an object that represents a stream. The library then sends all of them with every request for that
-// stream. It offers no other way to send extension headers, and its documentation creates forks and sets TTLs this way.
+// The TypeScript and Python client libraries need these exceptions. An application sets headers and parameters on a
+// handle, an object that represents a stream. The library then sends all of them with every request for that stream.
+// Applications cannot avoid this: the libraries have no other way to send extension headers, and their documentation
+// tells users to create forks and set TTLs this way.
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
@@ -230,9 +233,9 @@ func isEscaped(pair string) bool {
 	return err == nil && !strings.Contains(pair, ";")
 }
 
-// checkPosition validates the stream position in the URL of a snapshot or trim (retention) request. The URL may give it
-// as an offset or as a record number, but not as both. Only the built-in bucket accepts the offset as a query
-// parameter. In other buckets the offset must be part of the path.
+// checkPosition validates how the URL of a snapshot or trim request names a point in the stream. The URL may give an
+// offset or a record number, but not both. Only the built-in bucket accepts the offset as a query parameter. In other
+// buckets the offset must be part of the path.
 func checkPosition(query url.Values, t target) error {
 	switch {
 	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent
@@ -246,8 +249,9 @@ func checkPosition(query url.Values, t target) error {
 	return nil
 }
 
-// checkPurge validates the purge parameter. Only the exact value "true" turns purging on. "0" and "false" turn it off,
-// and "false" may be in upper or lower case, as in Python's "False". Any other value is an error.
+// checkPurge validates the purge parameter of a bucket's DELETE. A purge deletes data, so only the exact value "true"
+// asks for one. The values that mean no purge are "0", and "false" in any letter case, such as Python's "False". Any
+// other value is an error.
 func checkPurge(query url.Values) error {
 	if value := query.Get("purge"); query.Has("purge") && value != "true" && value != "0" && !strings.EqualFold(value, "false") {
 		return fmt.Errorf("%w: purge=%.20q is neither true nor false", errParameter, value)

@@ -118,9 +118,11 @@ func (r *liveReader) abandon(page *store.Page) {
 // run sends all available data, in three steps:
 //   - It sends the given page.
 //   - It reads and sends further pages until it reaches the tail.
-//   - It sends the changes that the change feed has reported. If page is nil, run starts with this step.
+//   - It sends the changes that the change feed has reported. If the feed cannot supply their data, run goes back to
+//     reading pages.
 //
-// It returns true if the reader must wait for more data, and false if the connection must end.
+// If page is nil, the reader has reached the tail before, so run starts with the last step. It returns true if the
+// reader must wait for more data, and false if the connection must end.
 func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 	for first := true; ; first = false {
 		caughtUp := page == nil
@@ -147,7 +149,8 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 }
 
 // read reads the next page, which starts at the first byte that the client has not been sent. It returns
-// stream.ErrNotFound if the stream was deleted and created again. The caller releases the page, even after an error.
+// stream.ErrNotFound if the stream was deleted and created again. It may return a page together with an error, so the
+// caller must always call Release on the result, which may be nil.
 func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 	r.watch.Mark()
 	q := query{mode: events, from: r.enc.next(), explicit: true, limit: r.enc.limit}

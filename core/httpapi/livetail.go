@@ -16,8 +16,8 @@ const ended feed.Status = -1
 
 // tail sends the stream changes that the change feed has buffered. It returns one of these statuses:
 //   - feed.Idle: all changes have been sent.
-//   - feed.Stale: the caller must read the data from the stream instead. Some changes are missing from the buffer, or
-//     they exceed the client's size limit.
+//   - feed.Stale: the caller must read the data from the stream instead. Either the buffer lacks some changes, or one
+//     change exceeds the size limit that the client asked for (max_bytes).
 //   - ended: the connection must end.
 func (r *liveReader) tail(ctx context.Context) feed.Status {
 	var buffer [usualBatch]*feed.Entry
@@ -37,7 +37,8 @@ func (r *liveReader) tail(ctx context.Context) feed.Status {
 	}
 }
 
-// relay is the fast path for a wake-up of the reader. It needs no goroutine, and handles nearly all wake-ups.
+// relay is the fast path for a sleeping reader that the change feed has woken. It runs on the goroutine that woke the
+// reader, so no new goroutine has to start. It handles nearly all wake-ups.
 //
 // It sends one stream change with a non-blocking write. The change is encoded as SSE only once, and all readers share
 // those bytes. relay then puts the reader back to sleep and returns true. If it returns false, the reader is still
@@ -94,7 +95,7 @@ func (r *liveReader) startTimer() {
 	r.timer = time.AfterFunc(min(age, r.h.heartbeat/2), r.onTimer)
 }
 
-// within returns d, or the time until the client's credential expires if that is shorter.
+// within shortens the duration d, if necessary, so that it ends no later than the client's credential expires.
 func within(d time.Duration, grant access.Grant) time.Duration {
 	if grant.Until.IsZero() {
 		return d
@@ -110,9 +111,10 @@ func (r *liveReader) hangUp() {
 	r.timer.Reset(0)
 }
 
-// revoke is the callback that the access policy calls, repeatedly, after the client's permission is revoked. The first
-// call makes the timer fire, so that the reader ends between two events. Later calls interrupt a send that is blocked
-// on the client.
+// revoke ends the reader after the client's permission is revoked, or its slot is evicted. It is called repeatedly
+// until the reader has ended (see access.Grant.Watch). The first call makes the timer fire, so that the reader ends
+// cleanly between two events. If there is another call, the reader is presumably blocked in a send to a slow client, so
+// revoke interrupts that send.
 func (r *liveReader) revoke() {
 	if !r.revoked.Swap(true) {
 		r.timer.Reset(0)

@@ -92,9 +92,11 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	return err
 }
 
-// endOfRecords returns the offset at which an append ended. For a producer's retry of an old append, result.Next is the
-// end of that producer's newest append instead (see alignDuplicate). So endOfRecords looks the offset up from the
-// record numbers in result. It returns false if the lookup fails, or if the stream no longer has that position.
+// endOfRecords returns the offset at which an append ended, by looking up where its last record ends. It returns false
+// if the lookup fails, or if the stream no longer has that position.
+//
+// The lookup is needed when a producer retries an old append. result.Records then describes the old append, but
+// result.Next is the end of the producer's newest one (see alignDuplicate).
 func (l *locator) endOfRecords(ctx context.Context, name stream.Name, result *stream.Result) (end stream.Offset, ok bool) {
 	if l.records == nil || ctx.Err() != nil {
 		return end, false

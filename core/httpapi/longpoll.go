@@ -67,8 +67,10 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 // page at the timeout, and when the server drains.
 //
 // Normally poll reads the stream first, and waits only if the page is empty. If the client's offset is probably the
-// tail, poll waits first and reads afterwards, so that readers woken by the same change can share one read. In both
-// cases poll reads at least once, so the page never shows a state from before the request.
+// tail, that read would find nothing, so poll waits first and reads afterwards. The long-polls that one change wakes
+// then read at the same time, and h.reader can answer them with one read.
+//
+// poll always reads at least once, even after a timeout, so the page never shows a state from before the request.
 func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time, name stream.Name, read store.ReadRequest) (*store.Page, error) {
 	last := !read.Now && h.isTail(name, read.From) && !h.awaitEvent(ctx, watch, timeout)
 	for {
@@ -88,8 +90,9 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 	}
 }
 
-// awaitEvent waits until the stream changes or ctx ends, and then returns true. It returns false if the timeout fires
-// or the server starts to drain first.
+// awaitEvent waits for the stream to change. It returns false if the long-poll must not wait any longer, because the
+// timeout has fired or the server is draining. It returns true after a change. It also returns true if ctx ends, and
+// leaves it to the caller's next step to notice that.
 func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout <-chan time.Time) bool {
 	select {
 	case <-watch.Changed():
@@ -132,7 +135,8 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 }
 
 // extend fills an empty page with the data of the given stream changes, which saves reading that data from the stream.
-// It needs no size limit of its own, because the change feed buffers only a limited amount for each stream.
+// It adds all of the data, so the caller must check the response's size limit first. The amount is bounded anyway,
+// because the change feed buffers only a limited amount for each stream.
 func extend(page *store.Page, entries []*feed.Entry) {
 	for _, e := range entries {
 		page.Extend(e.Data, e.To)

@@ -89,8 +89,8 @@ func (t *transfer) evict() bool {
 	return t.evicted
 }
 
-// stop stops monitoring the transfer, so that it can neither be evicted nor count as stalled. The upload or download
-// itself continues. The caller holds memory.mu.
+// stop protects the transfer from eviction, and takes it off the list that is searched for stalled transfers
+// (memory.active). It does not stop the upload or download itself. The caller holds memory.mu.
 func (t *transfer) stop() {
 	if t.element != nil {
 		t.memory.active.Remove(t.element)
@@ -98,8 +98,8 @@ func (t *transfer) stop() {
 	t.source, t.element = nil, nil
 }
 
-// reset sets the object that is interrupted if the transfer is evicted. If source is nil, the transfer cannot be
-// evicted. Whatever source is, the transfer does not count as stalled until the next call of markProgress.
+// reset sets how the transfer is evicted: an eviction calls source.Interrupt. If source is nil, the transfer cannot be
+// evicted. In both cases, the transfer does not count as stalled until the next call of markProgress.
 //
 // If the transfer has already been evicted, reset ignores source and returns true.
 func (t *transfer) reset(source interrupter) (evicted bool) {
@@ -150,8 +150,8 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	return err
 }
 
-// whileWaiting calls wait, a function that blocks until the server has a free resource, such as memory. The reservation
-// must be larger than freeBody.
+// whileWaiting calls wait, a function that blocks until the server has a free resource, such as memory. s.transfer must
+// not be nil, so growTo must have been called with more than freeBody bytes.
 //
 // The client is not to blame for this delay, so the request that holds the reservation does not count as stalled
 // meanwhile. The request can still be evicted in favour of a client that uses less memory. An eviction cancels the

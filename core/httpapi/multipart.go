@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// multipartBuffer is how many bytes of a multipart response are written to the client at a time.
+	// multipartBuffer is the largest size of a multipart response's write buffer. A small response gets a smaller one.
 	multipartBuffer = 64 << 10
 	// multipartOverhead is the number of extra bytes in a write buffer for multipart boundaries and part headers. It is
 	// enough for a response with a few parts.

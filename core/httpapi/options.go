@@ -34,9 +34,9 @@ type Options struct {
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves requests below __ds; default: 404
 
-	// IsTail lets a long-poll skip its first read. A long-poll normally reads the stream, and waits if there is no
-	// data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one change wakes then read
-	// at the same time, and can share one read.
+	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally reads the stream, and
+	// waits if there is no data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one
+	// change wakes then call Reader at the same time, so Reader can answer them with one read.
 	//
 	// IsTail returns true if both of these hold:
 	//   - The given offset is probably the tail of an open stream.

@@ -39,8 +39,8 @@ type query struct {
 	knowsEnd  bool // if the stream is closed at q.from, the client has already been told
 }
 
-// parseQuery parses the query of a GET. It ignores unknown parameters, and refuses an
-// offset, mode or limit that is repeated, empty or malformed.
+// parseQuery parses the URL query of a GET of a stream. It ignores unknown parameters. It fails if a parameter such as
+// offset, live or max_bytes is repeated, empty or malformed.
 func parseQuery(raw string) (query, error) {
 	var q query
 	for raw != "" {

@@ -125,8 +125,9 @@ func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name strea
 	return nil
 }
 
-// checkPage checks the If-Match header of a catch-up read. The check passes if the header lists either the page's
-// entity tag (see pageTag) or the entity tag of the whole stream.
+// checkPage checks the If-Match header of a catch-up read. A client can require either an unchanged page or an
+// unchanged stream. So the check passes if the header lists the page's entity tag (see pageTag), or the whole stream's
+// (see stream.Version.Tag).
 func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	tags, err := headerTags(r.Header, hIfMatch)
 	if err != nil || tags == nil || tags[0] == stream.AnyTag || slices.Contains(tags, pageTag(page, q)) {
@@ -174,7 +175,7 @@ func setPosition(head http.Header, page *store.Page) {
 //   - c if the stream is closed at the end of the page;
 //   - m if more data follows;
 //   - n for NDJSON;
-//   - p for a private response.
+//   - p for a private response: one that depends on a credential, so that shared caches must not keep it.
 //
 // The flags are needed because a cache keeps serving its stored headers for as long as the tag matches. So the tag must
 // change whenever those headers would, for example when the page is no longer at the tail or no longer public.
@@ -217,21 +218,23 @@ func describeStart(head http.Header, info *stream.Info, q *query) {
 	}
 }
 
-// earliest reports whether q reads from offset -1, which is also the default.
+// earliest reports whether q starts at the stream's earliest retained offset. A client asks for that with offset=-1, or
+// by giving no start at all.
 func (q *query) earliest() bool { return !q.explicit && !q.now && q.records.by == byOffset }
 
-// relative reports whether q asks for whatever the stream still retains, and not for a fixed start. After a trim, such
-// a read simply starts later. Two kinds of read are relative:
-//   - A read from offset -1.
-//   - A read of the last records (tail_records) that has no explicit offset.
+// relative reports whether the start of q depends on what the stream still retains. After a trim, such a read simply
+// starts later. Two kinds of read are relative:
+//   - A read from the earliest retained offset (offset=-1).
+//   - A read of the last records (tail_records), unless an SSE client has reconnected at a fixed offset
+//     (Last-Event-ID).
 func (q *query) relative() bool { return q.earliest() || q.records.by == fromTail && !q.explicit }
 
 // followRetention runs a read by calling serve. A concurrent trim may remove the data at which the read starts.
 // followRetention then retries the read, provided that it may start later (see query.relative). It returns the error
 // instead in two cases:
-//   - A retry has failed although there was no further trim.
-//   - The read is from offset -1, and the stream has a snapshot. The error response then points the client to the
-//     snapshot.
+//   - A retry has failed although there was no further trim, so another retry would not help.
+//   - The read is from offset -1, and the stream has a snapshot. The snapshot replaces the trimmed data, so the client
+//     should not skip it. The error response points the client to the snapshot.
 //
 // serve gets nil on the first attempt, and the stream's current state on retries. If serve returns an error, it must
 // not have written a response.
@@ -255,8 +258,8 @@ func (h *readHandler) followRetention(r *http.Request, q *query, serve func(curr
 	}
 }
 
-// wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. The header must
-// name NDJSON explicitly, because most clients send a wildcard.
+// wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. A wildcard such as
+// */* does not count as asking for NDJSON, because most clients send one and expect an array.
 func wantsLines(accept []string) bool {
 	if len(accept) == 0 {
 		return false

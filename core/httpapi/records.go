@@ -47,7 +47,8 @@ func advertiseRecords(head http.Header, info *stream.Info) {
 	}
 }
 
-// setRecords sets the headers with the range of records that an operation added.
+// setRecords sets the response headers with the numbers of the records that a create or an append added. It does
+// nothing if the stream's records have no numbers.
 func setRecords(head http.Header, r stream.Records) {
 	if !r.Counted {
 		return
@@ -168,7 +169,7 @@ func number(value, name string) (uint64, error) {
 	return n, nil
 }
 
-// checkRecords refuses parameters that do not go together.
+// checkRecords refuses a query that mixes the parameters of a read by record number with those of a read by offset.
 func (q *query) checkRecords() error {
 	r := &q.records
 	switch {
@@ -184,8 +185,8 @@ func (q *query) checkRecords() error {
 	return nil
 }
 
-// in returns the number of the first record that r reads from the stream that info describes. If r asks for a record by
-// number, in fails if that record has been trimmed or is beyond the tail.
+// in returns the number of the record at which the read starts, given the stream's state (info). If the client named
+// that record by its number, and it has been trimmed or is beyond the tail, the result is an error.
 func (r *recordQuery) in(info *stream.Info) (uint64, error) {
 	first := info.FirstRecord
 	switch {

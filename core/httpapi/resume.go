@@ -49,9 +49,9 @@ func (a *resumeAdvisor) suggestResume(w http.ResponseWriter, r *http.Request, t 
 	return goneOffsetError{resume}
 }
 
-// suggestBootstrap adds headers to the error response if err says that the client asked for trimmed data. The headers
-// give the offsets of the stream's snapshot and of its earliest retained byte, so that the client can continue at one
-// of them. It does nothing for other errors.
+// suggestBootstrap adds headers to the error response if err says that the client asked for trimmed data. They show the
+// client two ways to go on: from the earliest retained offset, or with a bootstrap response, which starts with the
+// stream's snapshot. It does nothing for other errors.
 func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request, t target, err error) {
 	if !isTrimmed(err) {
 		return

@@ -101,13 +101,15 @@ func resourceOf(u *url.URL, t target) resource {
 	return resource{}
 }
 
-// IsStream reports whether a URL is that of a stream, and not of a subresource or a bucket.
+// IsStream reports whether a URL names a stream itself. It is false for a bucket, and for a subresource of a stream,
+// such as its snapshot or attributes.
 func IsStream(u *url.URL) bool {
 	t, err := parseTarget(u)
 	return err == nil && t.name != "" && t.part == ""
 }
 
-// Values of the Stream-Extensions header. These two name the protocol extensions whose use shows in a request's URL.
+// Values of the Stream-Extensions response header, which lists protocol extensions. A response gets these two values if
+// the request's URL has an affinity key or names a transaction, respectively (see advertisePath).
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"
@@ -124,8 +126,8 @@ func advertise(head http.Header, token string) {
 	head[hStreamExtensions] = []string{token}
 }
 
-// advertisePath lists in the Stream-Extensions response header the extensions that the request's URL uses: affinity
-// keys and transactions. Error responses get the header too.
+// advertisePath adds two protocol extensions to the Stream-Extensions response header: path affinity if the request's
+// URL has an affinity key, and transactions if it names a transaction. Error responses get the header too.
 func advertisePath(head http.Header, t target) {
 	if t.affine {
 		head[hStreamExtensions] = byAffinity
@@ -148,7 +150,7 @@ All requests: BASE/v1/openapi.yaml
 // descriptionPath is the URL path of docs/openapi.yaml.
 const descriptionPath = "/v1/openapi.yaml"
 
-// greet serves "/" with a short text that tells the reader at which URLs the streams are.
+// greet serves "/" with a short text that tells a human visitor the URLs under which streams are served.
 func greet(w http.ResponseWriter, r *http.Request) error {
 	text := strings.ReplaceAll(greeting, "ROOT", base(r)+Root)
 	return document(w, r, "text/plain; charset=utf-8", strings.ReplaceAll(text, "BASE", base(r)))

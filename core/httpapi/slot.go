@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// evictInterval is the time that an evicted live read gets to end cleanly. After that time, its writes are made to
-	// fail.
+	// evictInterval is the pause between the calls that tell an evicted live read to end (see slot.revoke). The first
+	// call lets the read end cleanly. Later calls make its writes fail.
 	evictInterval = 500 * time.Millisecond
 
 	// slotWait bounds the wait for an evicted live read to end.
@@ -36,9 +36,9 @@ type slot struct {
 // newSlot returns a slot for a live read. The read does not count against the given budget until slot.take is called.
 //
 // newSlot also modifies the grant in two ways:
-//   - If the server evicts the read, it calls the callback that was registered with grant.Watch. To the read, this
-//     looks as if its permission had been revoked.
-//   - grant.End releases the slot.
+//   - The callback that the read registers with grant.Watch now also runs if the server evicts the read. So the read
+//     handles an eviction like a revoked permission.
+//   - grant.End now also releases the slot.
 func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	s := new(slot)
 	s.claim = of.Claim(grant.Client, s)
@@ -59,8 +59,8 @@ func newSlot(of *fair.Budget, grant *access.Grant) *slot {
 	return s
 }
 
-// take reserves n units of the server's limit, and reports whether it succeeded. A read of one stream needs one unit. A
-// request that follows many streams may need more.
+// take reserves n units of the budget that was passed to newSlot, and reports whether it succeeded. A read of one
+// stream needs one unit. A request that follows many streams may need more (see follow.Size.Slots).
 //
 // If too few units are free, take evicts live reads of clients that hold more units than this read's client. It waits
 // up to slotWait for those reads to end.
@@ -86,7 +86,7 @@ func (s *slot) Evict() bool {
 }
 
 // revoke tells the live read to end, as if its permission had been revoked. It returns true if the read still holds its
-// slot, in which case Evict calls it again later. One call may not be enough, because the read may be blocked in a
+// slot, and Evict then calls revoke again later. One call may not be enough, because the read may be blocked in a
 // write, or may not have registered its callback with Grant.Watch yet.
 func (s *slot) revoke() bool {
 	s.mu.Lock()

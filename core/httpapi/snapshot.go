@@ -91,7 +91,7 @@ func (h *snapshotHandler) publish(w http.ResponseWriter, r *http.Request, t targ
 	return nil
 }
 
-// snapshotDigest is the SHA-256 of the content type, a line feed, and the content, in hexadecimal digits.
+// snapshotDigest returns the SHA-256 hash of contentType + "\n" + content, in hexadecimal digits.
 func snapshotDigest(contentType string, content []byte) string {
 	sum := sha256.New()
 	sum.Write([]byte(contentType + "\n"))
@@ -99,7 +99,8 @@ func snapshotDigest(contentType string, content []byte) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// readSnapshot serves the snapshot at an offset, or redirects to the newest one.
+// readSnapshot serves the stream snapshot at the offset or record number in the URL. If the URL has neither, it
+// redirects to the newest snapshot.
 func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t target) error {
 	if t.at == "" && !r.URL.Query().Has("record") {
 		return h.redirect(w, r, t)
@@ -155,7 +156,8 @@ func (h *snapshotHandler) redirect(w http.ResponseWriter, r *http.Request, t tar
 	return nil
 }
 
-// deleteSnapshot always fails: a stream keeps only its newest snapshot, and new clients need it.
+// deleteSnapshot serves DELETE of a stream snapshot, and always fails. The newest snapshot must stay, because new
+// clients start from it. Older snapshots are not kept, so there is no other one to delete.
 func (h *snapshotHandler) deleteSnapshot(r *http.Request, t target) error {
 	if _, err := h.snapshotAt(r, t); err != nil {
 		return err

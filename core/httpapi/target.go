@@ -236,8 +236,9 @@ func tokenQuery(r *http.Request) string {
 
 // setLocation sets the Location header to the URL of a stream that the request has created.
 //
-// If the request came through a signed URL, the Location gets that URL's token too. Any other access token is left out.
-// It may belong to an application backend, which passes the Location on to users who must not get the backend's token.
+// If the request used a signed URL, the Location includes that URL's token, so that the client can use it. Any other
+// access token is left out, because it may belong to an application backend. The backend may pass the Location on to
+// its users, who must not get the backend's token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url
 	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // not if it came in the header

@@ -22,8 +22,8 @@ type wire interface {
 	end()
 }
 
-// rawWire is a hijacked HTTP/1.1 connection, for which net/http holds no buffers and no
-// goroutine.
+// rawWire sends events directly over an HTTP/1.1 connection that was hijacked from net/http. This saves memory, because
+// net/http keeps no buffers and no goroutine for a hijacked connection.
 type rawWire struct {
 	conn   *writev.Conn
 	hangup *socket.Hangup // nil if a goroutine of its own detects the hang-up

@@ -29,9 +29,9 @@ func (u *BucketUsage) Add(v BucketUsage) {
 	u.ByteHours += v.ByteHours
 }
 
-// account is the usage of a bucket in this group. Raft snapshots share accounts with the machine, so accounts are
-// copy-on-write. Machine.generation is the copy-on-write counter. An account with a lower value in its generation field
-// may be shared, and must be copied before it is changed.
+// account is the usage of a bucket in this group. Accounts are copy-on-write, because Raft snapshots share them with
+// the machine. If an account's generation is below Machine.generation, a snapshot may share it, and it must be copied
+// before it is changed.
 type account struct {
 	generation uint32
 	streams    int64 // this count and bytes can be recomputed from the streams
@@ -184,8 +184,8 @@ func (c *Command) copied() int64 {
 // Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true for the command. It
 // does not modify the machine.
 //
-// Usually the result is c.MaxAdded. But new attributes, or a new stream snapshot, replace the current ones, and so need
-// at most the difference in size.
+// Usually the command needs quota for all bytes that it brings (see Command.MaxAdded). But new attributes, or a new
+// stream snapshot, replace the current ones, and so need at most the difference in size.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -231,7 +231,7 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 // Grows reports whether a client's command may increase its bucket's usage. It does not modify the machine. It returns
 // false for:
 //   - a duplicate append;
-//   - a create of a stream that already exists, whether or not the create will succeed;
+//   - a create of a stream that already exists, which either fails or succeeds without changing anything;
 //   - a write to a missing stream, or an append to a closed one;
 //   - a stream snapshot or attributes that are no larger than the current ones.
 func (m *Machine) Grows(c *Command) bool {

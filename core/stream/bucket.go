@@ -41,9 +41,12 @@ const (
 // epoch, cannot reopen a deleted bucket.
 const Gates = "gate/"
 
-// BuiltInConfigured is the key of a metadata entry that acts as a flag: the built-in bucket may have settings. The
-// settings themselves are stored in group 0. Before the first setting is stored, the flag is written to every group. So
-// a group without the flag can create streams without asking group 0 for settings.
+// BuiltInConfigured is the key of a metadata entry that acts as a flag. It says that the built-in bucket may have
+// settings.
+//
+// The flag usually saves a request. Creating a stream needs the bucket's settings, which are stored in group 0. The
+// flag is written to every group before the first setting is stored. So a group without the flag knows that there are
+// no settings, and need not ask group 0.
 //
 // The key starts with Gates, the prefix of creation fences, although the entry is not a fence. The prefix only makes a
 // split copy the entry to the child group (see inEachGroup).
@@ -70,7 +73,9 @@ func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 }
 
 // changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a bucket. It is idempotent.
-// If it fails with ErrStaleBucket, it returns the fence's current epoch in Result.Next.Position.
+//
+// Opening or closing fails with ErrStaleBucket if the command's epoch is outdated. Result.Next.Position then holds the
+// fence's current epoch instead of a position. Callers use this to find out the epoch.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.fence(c.Bucket)
 	switch {
@@ -89,8 +94,9 @@ func (m *Machine) changeBucket(c *Command) Result {
 	return Result{}
 }
 
-// maxExamined bounds the work of bucketHasStreams. After it has examined this many streams of a bucket, it stops and
-// assumes that the bucket is not empty.
+// maxExamined bounds the work of bucketHasStreams, which may have to skip many expired or soft-deleted streams. After
+// this many streams, it stops and assumes that the bucket is not empty. That is the safe answer: at worst, the deletion
+// of an empty bucket is refused.
 const maxExamined = 1024
 
 // bucketHasStreams reports whether a bucket has visible streams or pending forks at now.

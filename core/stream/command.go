@@ -18,7 +18,8 @@ type Command struct {
 	// engine sets it when it applies the entry.
 	Term  uint64
 	Index uint64 // log index of the entry; like Term, set by the engine and not encoded
-	// Hashed holds the stream digest that HashAhead precomputed for this command's data, or nil. It is not encoded.
+	// Hashed holds the digest that the stream will have after this command, if HashAhead has computed it in advance.
+	// Otherwise it is nil. It is not encoded.
 	Hashed *Hashed
 	Name   Name
 
@@ -53,7 +54,7 @@ type Command struct {
 	// them too, because the fork inherits its source's stream snapshot and first untrimmed position.
 	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
 	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
-	First    Mark       // OpCreate and OpRetain: the first inherited byte
+	First    Mark       // OpCreate and OpRetain: the first byte that the fork inherits; earlier ones were trimmed
 
 	// Ref and ID say what the command refers to:
 	//   - Ref identifies the reference that a fork holds to its source. It is unique for each fork.
@@ -102,9 +103,9 @@ func (c *Command) Level() uint64 {
 	return max(fields, c.Op.properties().level)
 }
 
-// Resendable reports whether the command may be proposed again after an unknown outcome. That is so if applying it
-// twice is harmless, or if each of its appends names a producer. The state machine then recognises a repeated append by
-// the producer's sequence number.
+// Resendable reports whether the command may be proposed again after an unknown outcome. That is so in two cases:
+//   - Applying the operation twice is harmless.
+//   - Each append in the command names a producer, so the state machine recognises a repeat by its sequence number.
 func (c *Command) Resendable() bool {
 	if len(c.Appends) > 0 {
 		return !slices.ContainsFunc(c.Appends, func(a Command) bool { return a.Producer.ID == "" })
@@ -137,10 +138,11 @@ func (c *Command) validPublish() bool {
 
 func (c *Command) validCopy() bool { return len(c.Data) > 0 && c.endsFit() }
 
-// inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. They hold what a fork inherits
-// from a trimmed source: the source's stream snapshot, and its first untrimmed position. Only a command that creates a
-// fork may set them. The positions must satisfy c.First.Position <= c.Snapshot.At <= c.Fork.At, and the snapshot's
-// content must fit in c.Data.
+// inheritsFit reports whether the Snapshot and First fields of an OpCreate are valid. Only a command that creates a
+// fork may set them. Snapshot is the source's stream snapshot, and First is the source's first untrimmed position.
+//
+// The positions must satisfy c.First.Position <= c.Snapshot.At <= c.Fork.At. The snapshot's content is at the start of
+// c.Data, so its size must not exceed len(c.Data).
 func (c *Command) inheritsFit() bool {
 	if c.Fork == nil {
 		return c.Snapshot == nil && c.First == Mark{}

@@ -50,9 +50,9 @@ const (
 	// tagLevel encodes the feature version in an OpUpgrade, if that version is 2 or higher. Lower versions are encoded
 	// under tagAt.
 	//
-	// The separate tag protects replicas of release 0.2, which cannot run version 2. They do not know the tag, and so
-	// refuse the command. Under tagAt they would accept the upgrade, and then apply the rest of the log by their old
-	// rules.
+	// The separate tag stops replicas of release 0.2, which cannot run version 2. They do not know the tag, and so
+	// refuse the command. If the version were encoded under tagAt, they would accept the upgrade. They would then apply
+	// the rest of the log by their old rules, and diverge from the other replicas.
 	tagLevel = 50
 
 	tagSeqSpan = 55
@@ -315,8 +315,9 @@ func appendTaggedUint(dst []byte, tag byte, v uint64) []byte {
 // prefixed by its length (docs/internals/formats/command.md).
 const batchVersion = 2
 
-// migratedBatchVersion has the same layout as batchVersion. The separate number makes release 0.2 refuse the batch,
-// instead of skipping its import operations.
+// migratedBatchVersion replaces batchVersion in a batch that was migrated from release 0.1, and so may contain OpImport
+// and OpImportProducer. The layout is the same. Release 0.2 does not know these operations, and would skip them. The
+// separate version makes it refuse the batch instead.
 const migratedBatchVersion = 3
 
 // BeginMigratedBatch is BeginBatch for a batch that may have OpImport and OpImportProducer.

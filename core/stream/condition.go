@@ -70,8 +70,8 @@ func AttributesTag(incarnation uint64, attributes string) string {
 // Version returns the Version that the stream had right after the command that produced r. The command must be a
 // create, an append, a change of attributes, or one whose Condition failed. For these, r.Next is the stream's tail.
 //
-// ok is false if r lacks the stream's incarnation, which is part of a Version. That happens only if a leader of release
-// 0.2 produced r.
+// ok is false if r does not tell the stream's incarnation, because it has no Info and r.Next is a legacy offset. Only a
+// leader of release 0.2 produces such a result.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {
@@ -80,14 +80,16 @@ func (r *Result) Version() (v Version, ok bool) {
 	return v, v.Incarnation != LegacyIncarnation
 }
 
-// versioned adds the stream's Info to the result of an append, if that is needed to compute the stream's ETag. The ETag
-// includes the stream's current incarnation. Result.Version takes that from the Info, or from the offset r.Next if
-// there is no Info. The Info is added in two cases:
-//   - r.Next carries another incarnation than the current one. That happens for a stream migrated from release 0.1, and
-//     for a fork or a restored stream that has not grown yet.
-//   - The append added no bytes (grew is false). A leader of release 0.2 never adds the Info to such a result, even if
-//     r.Next has the wrong incarnation. So the node that answers the client cannot trust r.Next alone, and sends an
-//     ETag only if the result has an Info.
+// versioned adds the stream's Info to the result of an append, if the node that answers the client needs it to compute
+// the ETag. The ETag includes the stream's current incarnation (see Info.Present). Result.Version takes that from the
+// Info, or from the offset r.Next if there is no Info.
+//
+// The Info is added in two cases:
+//   - The incarnation in r.Next is not the current one. That happens for a stream migrated from release 0.1, and for a
+//     fork or a restored stream that has not grown yet.
+//   - The append added no bytes (grew is false). For such an append, the answering node sends an ETag only if there is
+//     an Info. It cannot rely on r.Next, because the result may come from a leader of release 0.2, which omits the Info
+//     even if r.Next has another incarnation.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()

@@ -114,8 +114,9 @@ func sameConfiguration(s *state, c *Command) bool {
 		(s.expiry == c.Expiry || c.Fork != nil && c.Fork.Inherits)
 }
 
-// sameType reports whether an OpCreate matches the stream's content type. If the command has no content type, a fork
-// matches any type, and an ordinary stream must have DefaultContentType.
+// sameType reports whether an OpCreate asks for the content type that the existing stream s has. A command may omit the
+// content type. If it creates a fork, it then matches any type, because a fork inherits the type of its source.
+// Otherwise it asks for DefaultContentType.
 func sameType(s *state, c *Command) bool {
 	switch {
 	case c.ContentType != "":
@@ -138,8 +139,8 @@ func sameFork(s *state, asked *Fork) bool {
 		(asked.Requested.Position == CurrentTail || info.Resolve(asked.Requested).Same(info.Resolve(s.requested())))
 }
 
-// requested returns the offset at which the client asked to fork. If the request had no offset, it returns the offset
-// at which the fork diverges.
+// requested returns the Stream-Fork-Offset of the request that created the fork s. If that request had none, it asked
+// for the source's tail, and requested returns the offset at which the fork diverges from its source.
 func (s *state) requested() Offset {
 	if s.fork.Requested.Position == CurrentTail {
 		return s.at(s.fork.At)
@@ -163,8 +164,8 @@ func (m *Machine) keepData(s *state, data []byte, ends []uint64) []byte {
 	return stored
 }
 
-// createdEvent returns the event for a new stream. data is the stream's initial content. It is nil if the event does
-// not carry the content, and live readers must then read the stream itself.
+// createdEvent returns the event for a stream that has become visible to clients. data is the stream's initial content.
+// Pass nil to leave the content out of the event. Live readers must then read it from the stream.
 func createdEvent(s *state, data []byte) Event {
 	return Event{Name: s.name, ID: s.present(), From: s.base(), To: s.tail, Data: data, Closed: s.closed}
 }

@@ -26,7 +26,8 @@ type Cut struct {
 type Base struct {
 	// Index is a log index. The checkpoint includes all changes up to this index.
 	Index uint64
-	// Committed is true if the group's state and this checkpoint are known to agree on where stream bytes are stored.
+	// Committed is true if the group's state and the previous checkpoint are known to agree on where stream bytes are
+	// stored.
 	//
 	// They can disagree for a while. While a leader writes a checkpoint, it also writes unflushed bytes to cold
 	// objects. The checkpoint has their locations at once, but the state gets them only from a later OpFlush. If
@@ -61,12 +62,12 @@ func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 	return changedAt > b.Index || unflushed || !b.Committed && flushedAt > b.Index
 }
 
-// At tells the machine the log index of its last applied command. Call it after reading a portable Raft snapshot, which
-// does not store log indexes. At does nothing if the machine already has a log index.
+// At sets the log index of the last command that the machine's state includes. Call it after reading a portable Raft
+// snapshot, which stores no log indexes. At does nothing if the machine already has a log index.
 //
-// At cannot recover the log index at which each stream last changed. So if the previous checkpoint was taken before the
-// given index, the machine cannot tell which streams have changed since. In that case, the next checkpoint includes all
-// streams (see Cut.Full).
+// Such a machine still does not know at which log index each stream last changed. So it cannot tell which streams have
+// changed since a checkpoint from before the given index. If the previous checkpoint is that old, the next one includes
+// all streams (see Cut.Full).
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.stampFloor = index, index
@@ -81,7 +82,8 @@ type Changed struct {
 	state *state
 }
 
-// Extent locates a range of a stream in a cold object. The range starts at the end of the previous one, and ends at To.
+// Extent locates a flushed range of a stream in a cold object. Extents come in lists, in stream order, so an extent
+// stores only its end position, To. It starts where the previous extent in the list ends.
 type Extent struct {
 	To     uint64
 	Object uint64
@@ -138,8 +140,8 @@ func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 // Garbage returns the numbers of the cold objects that no stream references any more, and that await deletion.
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
-// Claim returns the slots that the group owns after a split. It returns nil if the group was never the parent or the
-// child of a split, and so still has its initial slots.
+// Claim returns the slots that the group owns, if a split has changed or assigned them. It returns nil if the group was
+// never the parent or the child of a split, and so still has its initial slots.
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil
@@ -161,8 +163,8 @@ func (c *Cut) Refers(id uint64) bool {
 	return ok
 }
 
-// State returns the group's counters and its outbox, that is, the state other than streams, cold objects and metadata
-// entries. The result is encoded like the items of a Raft snapshot.
+// State returns the group's counters, such as its highest incarnation, and its outbox. A checkpoint needs these in
+// addition to the streams, cold objects and metadata entries. The result uses the item encoding of a Raft snapshot.
 func (c *Cut) State() []byte {
 	return items(func(e *itemWriter) {
 		c.snapshot.writeCounters(e)

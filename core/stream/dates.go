@@ -11,9 +11,9 @@ type Dated struct {
 	Tail uint64
 }
 
-// maxDates is the most Dated values that a stream keeps. Retention by age uses them to tell how old bytes are. At the
-// limit, the oldest value is dropped. The bytes that it described then get the time of the next value, and so count as
-// younger than they are.
+// maxDates is the most Dated values that a stream keeps. Retention by age uses these values to tell how old the
+// stream's bytes are. At the limit, the oldest Dated is dropped. Its bytes then get the time of the next one, so they
+// count as younger than they are, and are trimmed later.
 const maxDates = 32
 
 // date applies OpDate: it records the stream's current tail and the time, for retention by age. It does nothing if the

@@ -70,7 +70,8 @@ func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	})
 }
 
-// Lent counts the shared object references that the children of splits hold to this group's cold objects.
+// Lent counts this group's cold objects that the children of its splits still claim (shared object references). An
+// object counts once for each child that claims it.
 func (s *Snapshot) Lent() (n int) {
 	for _, l := range s.shared {
 		n += len(l.objects)

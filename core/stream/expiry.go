@@ -32,8 +32,8 @@ func (m *Machine) expire(c *Command, events []Event) (Result, []Event) {
 // recordExpiry updates s.expiredAt, which records whether the stream has expired. Use the returned state in place of s,
 // because it may be a copy.
 //
-// Once the expiry is recorded, later commands treat the stream as expired even if their timestamps are slightly
-// earlier. Only a clock correction (see clockCorrection) undoes the expiry.
+// Once the expiry is recorded, later commands treat the stream as expired, even if their timestamps are slightly before
+// the stream's deadline. The expiry is undone only if the clock is set back by more than clockCorrection.
 func (m *Machine) recordExpiry(s *state, now int64, events []Event) (*state, []Event) {
 	if !s.expiryOutdated(now) {
 		return s, events
@@ -98,8 +98,10 @@ func (s *state) nextCheck(now, maxGrace int64) int64 {
 const incarnationGap = 1 << 28
 
 // IncarnationFloor returns the number above which a restored cluster allocates incarnations. highestUsed is the highest
-// incarnation that any earlier cluster is known to have allocated. The random value gives different floors to clusters
-// that do not know of each other, such as two that were restored from copies of one directory.
+// incarnation that any earlier cluster is known to have allocated.
+//
+// The floor includes a random distance, because two clusters may be restored from copies of the same data. They have
+// the same highestUsed, and would otherwise allocate the same incarnations to different streams.
 func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	floor := (highestUsed/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
 	if floor > MaxIncarnation-incarnationGap*MaxGroups {
@@ -112,11 +114,14 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 // of the stream.
 const AllOffsets = math.MaxUint64
 
-// Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream, and new bytes at the
-// same positions must not get the offsets of the lost ones. An offset consists of a position and an incarnation, so
-// Renew gives each stream a new incarnation for the bytes that are appended from now on. The new incarnations are above
-// floor, which exceeds those of earlier clusters (see IncarnationFloor). Offsets up to each stream's tail stay valid.
-// Streams that are created later also get incarnations above floor.
+// Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream. New bytes will then
+// take their positions, but must not get their offsets, which clients may still hold.
+//
+// An offset consists of a position and an incarnation. So Renew gives each stream a new incarnation, which is used only
+// in the offsets of bytes that are appended from now on. Offsets up to the stream's tail stay valid.
+//
+// The new incarnations, and those of streams that are created later, are above floor. No earlier cluster has used such
+// an incarnation (see IncarnationFloor).
 //
 // unsureFrom lists the streams whose last bytes the original cluster may never have committed. It maps each stream to
 // the position at which those bytes start. Those bytes get new offsets too, because clients of the original cluster may
@@ -142,9 +147,9 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 // A time in the heap may be earlier than the stream's real deadline, because renewing a TTL does not update the heap.
 // That is harmless: Machine.Due checks the stream, and inserts it again with the correct time.
 //
-// A time in the heap must never be later than the real deadline, or the stream would be handled too late. If the real
-// deadlines may have moved to earlier times, for example after the clock was set back, deadlines.renew rebuilds the
-// heap.
+// A time in the heap must never be later than the real deadline, or the stream's OpExpire would come too late. A real
+// deadline can move to an earlier time if the clock is set back, or if the maximum grace period is reduced.
+// deadlines.renew then rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
 	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines

@@ -11,7 +11,8 @@ import (
 //   - Fetch.Read does the I/O.
 //   - Machine.Admit puts the entries into the cache.
 //
-// This is optional: the machine reads missing entries itself. A nil Fetch has nothing to read.
+// A Fetch is only an optimization. If the machine needs an entry that is not cached, it reads the entry itself, and
+// blocks while it does. A nil Fetch has nothing to read.
 type Fetch struct {
 	disk  *layers
 	refs  tableRefs
@@ -139,10 +140,12 @@ func (m *Machine) Admit(f *Fetch) bool {
 	return true
 }
 
-// scanned lets FetchDue continue where its last search ended. The index has keys that sort streams by their expiry
-// times, and scanned holds the ranges of those keys that were already searched. The streams in these ranges are now
-// cached, so Machine.Due tracks their deadlines, and FetchDue can skip them. After a spill the ranges must be searched
-// again, because the spill may have dropped those streams from the cache.
+// scanned lets FetchDue continue where its last search ended. FetchDue searches the index keys that sort streams by
+// their expiry times, and scanned holds the key ranges that it has already searched.
+//
+// These ranges need no second search, because their streams were loaded into the cache, where Machine.Due tracks their
+// deadlines. That holds only until the next spill, which may drop the streams from the cache. The search then starts
+// over.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
@@ -174,7 +177,9 @@ func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 }
 
 // read searches the index for streams that need an OpExpire at d.now, and adds their names to f, up to d.limit names.
-// It sets d.next to the time at which the next search is due.
+//
+// It sets d.next to the time at which the index must be searched again. That is d.now if the limit cut the search
+// short. Otherwise it is the time at which the next stream becomes due, or 0 if there is none.
 func (d *dueScan) read(f *Fetch) error {
 	d.next = 0
 	for i, want := range [...]struct {

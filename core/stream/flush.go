@@ -58,7 +58,7 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 }
 
 // replaceRanges replaces consecutive flushed ranges of a stream by the single range r, after a compaction. It returns
-// false unless r starts and ends at boundaries of existing ranges. It evicts no hot bytes.
+// false unless r starts and ends at boundaries of existing ranges. Flushed bytes that are still in memory stay there.
 func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	first, start := s.coldFrom(r.From)
 	last, _ := s.coldFrom(r.To - 1)
@@ -115,7 +115,8 @@ func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 	return ok && st.id == id && st.readExtra().start.Position <= from
 }
 
-// Live describes the live data of one cold object: the flushed ranges in it that streams still reference.
+// Live describes the part of one cold object that is still in use: the flushed ranges in it that streams still
+// reference.
 type Live struct {
 	Ranges int
 	Bytes  int64 // in the ranges
@@ -133,7 +134,8 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 }
 
 // EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name order, until visit
-// returns false. It may visit other streams too. The argument of visit is valid only during that call.
+// returns false. It may also visit streams whose ranges are all in other objects, so visit must check the ranges. The
+// argument of visit is valid only during that call.
 //
 // To save time, it skips an index table if all of the table's rows are older than the oldest of the given objects. A
 // row cannot refer to an object that was flushed after the row was written.
@@ -168,16 +170,16 @@ func (f *Flushed) describe(s *state) *Flushed {
 // Each group numbers its own cold objects, with the leader's term in the upper bits and a counter in the lower bits.
 //
 // After a split, the child's streams have bytes in objects that other groups created. The child refers to such an
-// object by a modified number, whose highest bits hold the number of the group that created the object. So the same
-// object has different numbers in different groups. An object number in a state, a read plan or a table is meaningful
-// only together with the group that wrote it.
+// object by its original number, with the id of the creating group added in the highest bits. So the same object has
+// different numbers in different groups. To interpret an object number in a state, a read plan or a table, one must
+// know which group wrote it there.
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32
 
 const (
 	foreign    = 1 << 63 // set for an object of another group
-	ownerShift = 51      // bit position of the creator's group number; the term must fit below it, so a group splits only below term 2^19
+	ownerShift = 51      // bit position of the creating group's id. It leaves 19 bits for the term, so a group cannot split from term 2^19 on
 )
 
 // ObjectOwner takes the number by which the given group refers to a cold object. It returns the group that created the
@@ -199,8 +201,9 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 	return foreign | uint64(owner)<<ownerShift | number
 }
 
-// translate converts the number by which fromGroup refers to a cold object into the number by which toGroup refers to
-// it. The numbers differ, because a group's number for another group's object also encodes the creator (see ObjectIn).
+// translate converts an object number: it takes the number by which fromGroup refers to a cold object, and returns the
+// number by which toGroup refers to the same object. The group that wrote the object uses the plain number. Every other
+// group adds the id of that group in the highest bits (see ObjectIn).
 func translate(fromGroup, toGroup uint32, object uint64) uint64 {
 	owner, number := ObjectOwner(fromGroup, object)
 	return ObjectIn(toGroup, owner, number)

@@ -110,9 +110,11 @@ func (t *streamSet) set(s *state) *state {
 	return old
 }
 
-// beginChange must be called before a command changes a stream entry, whose size may then change. It takes the entry
-// out of the total in t.excess (see Excess). endCommand later adds the entry back, at its new size. Outside of a
-// command it does nothing; the next spill then corrects t.excess.
+// beginChange must be called before a command changes a stream entry, because the entry's size may change. It subtracts
+// the entry from the total in t.excess (see Excess). endCommand later adds the entry back, at its new size.
+//
+// Outside of a command, beginChange does nothing. t.excess may then be wrong until the next spill, which recomputes it
+// from the cached entries.
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)
@@ -120,8 +122,8 @@ func (t *streamSet) beginChange(s *state) {
 	}
 }
 
-// endCommand adds the memory of each entry that the command may have changed to t.excess, at the entry's new size.
-// beginChange had subtracted the old size.
+// endCommand updates t.excess after a command. beginChange has subtracted each entry that the command may have changed.
+// endCommand adds these entries back, at their new sizes.
 func (t *streamSet) endCommand() {
 	for _, s := range t.changing {
 		if s.changing {

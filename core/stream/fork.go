@@ -99,8 +99,9 @@ func (m *Machine) abandon(c *Command) Result {
 // cancelFork handles an OpDelete of a pending fork. It removes the fork, so that the fork cannot become visible later.
 // The result is ErrNotFound, because no client has seen the fork.
 //
-// The fork is not cancelled below feature version 3, or if the command has a condition or an identity. The result is
-// then ErrPending, and the client must retry.
+// In two cases the fork stays, the result is ErrPending, and the client must retry:
+//   - The group is below feature version 3, so some replicas may not support the cancellation.
+//   - The command has a condition or an identity. These are checked only against a visible stream.
 func (m *Machine) cancelFork(c *Command) Result {
 	if m.level < 3 || c.conditional() || c.hasIdentity() {
 		return Result{Err: ErrPending}

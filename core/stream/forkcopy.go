@@ -66,9 +66,9 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 	return s, ok && s.fork != nil && s.fork.token() == ref
 }
 
-// inheritedStart returns the first inherited byte that the fork s still needs. The fork no longer needs bytes that were
-// trimmed from it and freed. If it needs no inherited bytes at all, the result is the point at which it diverges from
-// its source.
+// inheritedStart returns the first inherited byte that the fork s still needs. A trim of s moves that point forward,
+// unless forks of s still read the trimmed bytes. If s needs no inherited bytes at all, the result is the point at
+// which it diverges from its source.
 func (s *state) inheritedStart() Mark {
 	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start

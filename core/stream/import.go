@@ -19,7 +19,8 @@ func (m *Machine) nextIncarnation(c *Command) uint64 {
 // and sequence number in c.Producer without checking them. It takes the stream's current tail as the end of that
 // producer's last append.
 //
-// If c.Close is set, the command does not close the stream. It removes the producer instead of storing it.
+// In this command, c.Close does not mean that the stream is closed. It means that release 0.1 evicted the producer to
+// make space for another one. importProducer then removes the producer instead of storing it.
 func (m *Machine) importProducer(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok || c.Producer.ID == "" {

@@ -44,8 +44,10 @@ type Tables interface {
 	Open(id uint64, size int64) Table
 }
 
-// Table is an immutable sorted map. It exists until its last reference is released, or until Go's garbage collector
-// frees the Table value. Its methods may be called concurrently.
+// Table is an immutable sorted map. Its methods may be called concurrently.
+//
+// A table is reference-counted, and exists until its last reference is released. Some holders never release theirs (see
+// Child). So a table may also be deleted once Go's garbage collector has freed the Table value.
 type Table interface {
 	// Retain adds a reference. The caller must already hold one.
 	Retain()
@@ -72,10 +74,12 @@ type Cursor interface {
 }
 
 // Kinds of index keys. The kind is a key's first byte.
-//   - A key of kind keyEntry continues with the stream's name. Its value is the stream entry.
-//   - All other keys are secondary keys. They list the streams that have a certain property. They continue with a time,
-//     which is 0 for keyFragmented and keyRetained, and then the stream's name. Their value is one byte, or empty for a
-//     tombstone.
+//
+// A key of kind keyEntry continues with the stream's name. Its value is the stream entry.
+//
+// All other keys are secondary keys, which list the streams that have a certain property. Such a key continues with a
+// time, and then the stream's name. The time is 0 for keyFragmented and keyRetained. The value is the byte 1 if the
+// stream has the property. An empty value is a tombstone, which cancels the same key in older tables.
 const (
 	keyDeadline   = 'd' // by the time at which the stream expires, or its uncapped grace period ends
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
@@ -162,8 +166,10 @@ func stampOf(value []byte) (stamp uint64, absent bool) {
 	return stamp, len(d.buf) == 0
 }
 
-// checksum returns a hash of the stream's entry, or 0 for a tombstone. The stream must have no unflushed bytes. The sum
-// of these hashes (streamSet.sum) shows whether a repaired index has the same entries as the original.
+// checksum returns a hash of the stream's entry, or 0 for a tombstone. The stream must have no unflushed bytes.
+//
+// streamSet.sum adds up these hashes. After a damaged index is rebuilt, an unchanged sum shows that the new index has
+// the same entries as the original.
 func (s *state) checksum() uint64 {
 	if s.absent {
 		return 0
@@ -207,8 +213,9 @@ func (l *layers) err() error {
 
 func indexError(cause error) error { return fmt.Errorf("%w: %w", ErrIndex, cause) }
 
-// narrow returns the index for one of the two groups of a split. share is the set of slots that this group owns after
-// the split. The result has the same tables as l, but ignores the rows of streams in other slots.
+// narrow returns the index that the given group has after a split, in which it is the parent or the child. l is the
+// parent's index before the split, and share is the set of slots that the group owns afterwards. The result has the
+// same tables as l, but ignores the rows of streams in other slots.
 func (l *layers) narrow(group uint32, share slot.Share) *layers {
 	if l == nil || share.Empty() {
 		return nil
@@ -245,8 +252,8 @@ func (l *layers) get(name Name) (*state, error) {
 	return &state{name: nameOf(key), absent: true}, nil
 }
 
-// decode decodes a stream's state from the value of its row in the layer "in". The result has 0 in its generation
-// field. That tells the machine that the state has not changed since it was read from the index.
+// decode decodes a stream's state from the value of its row in the layer "in". It leaves the state's copy-on-write
+// generation at 0, which marks the state as an unmodified copy of its row (see state).
 func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (*state, error) {
 	d := Decoder{buf: value}
 	s := d.row(name, types)

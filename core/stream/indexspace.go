@@ -11,8 +11,9 @@ func (l *layers) size() (bytes int64) {
 	return bytes
 }
 
-// IndexSpace estimates how many bytes of the index's tables a rewrite would keep, and how many it would free. It reads all
-// rows twice. The error wraps ErrIndex.
+// IndexSpace estimates the effect of rewriting all index tables without their outdated rows and tombstones (see
+// SpillOptions.Rewrite). It returns how many bytes of the tables would be kept, and how many would be freed. It reads
+// all rows twice. The error wraps ErrIndex.
 func (s *Snapshot) IndexSpace() (kept, freed int64, err error) {
 	t := s.streams
 	var all, live int

@@ -111,7 +111,8 @@ func (l *local) forget(m *Machine, s *state) {
 	}
 }
 
-// countExpired adds one to the count of expired streams. at is the time at which the stream was found expired.
+// countExpired adds one to the count of expired streams. at is the time at which the stream was found expired. The
+// deadline queue keeps the latest such time, to notice when the clock is set back (see deadlines.renew).
 func (l *local) countExpired(at int64) {
 	l.expired++
 	l.deadlines.newest = max(l.deadlines.newest, at)

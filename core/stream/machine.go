@@ -70,7 +70,8 @@ type metadataEntry struct {
 	value   []byte
 }
 
-// MaxGroups bounds the groups of a cluster.
+// MaxGroups is the maximum number of groups in a cluster. It is also the step of each group's incarnation counter (see
+// NewMachine).
 const MaxGroups = 4096
 
 // NewMachine returns the empty state of a group, at the newest feature version. The machine owns all slots until Own is
@@ -109,7 +110,7 @@ func (m *Machine) Apply(c *Command, events []Event) (Result, []Event) {
 	return r, events
 }
 
-// applyUnchecked is Apply without the assertions of builds with the tag "invariants".
+// applyUnchecked does the work of Apply. It leaves out the checks that Apply adds in builds with the tag "invariants".
 func (m *Machine) applyUnchecked(c *Command, events []Event) (Result, []Event) {
 	if m.clock++; c.Index != 0 {
 		m.clock = c.Index
@@ -248,7 +249,8 @@ func (m *Machine) mutable(s *state) *state {
 	return s
 }
 
-// unshared is like mutable, but does not mark s as changed for the next checkpoint.
+// unshared is like mutable, but does not mark s as changed. Use it for a change that does not require the next
+// checkpoint to write the stream again, such as dropping flushed bytes from memory.
 func (m *Machine) unshared(s *state) *state {
 	if s.generation != m.generation {
 		shared := s
@@ -271,7 +273,8 @@ func (m *Machine) writable(name Name, now int64) (*state, error) {
 	return m.mutable(s), nil
 }
 
-// incarnation returns the stream with the given name and incarnation, whether or not clients can see it.
+// incarnation returns the stream with the given name and incarnation. It also finds a stream that is soft-deleted,
+// expired, or a pending fork.
 func (m *Machine) incarnation(name Name, id uint64) (*state, bool) {
 	s, ok := m.streams.Get(name)
 	if !ok || s.id != id {

@@ -26,13 +26,14 @@ func HomeOf(key string) string {
 	return ""
 }
 
-// inEachGroup reports whether every group has its own metadata entry with this key. A split copies such entries to the
-// child.
+// inEachGroup reports whether the key is one for which every group keeps an entry of its own: a backup note or a
+// creation fence. A split copies such entries to the child, and also leaves them in the parent.
 func inEachGroup(key string) bool {
 	return strings.HasPrefix(key, "backup/") || strings.HasPrefix(key, Gates)
 }
 
-// setMetadata changes metadata entries if every check holds.
+// setMetadata applies OpMetadata, an atomic compare-and-set. If every entry in b.Checks has the expected version, it
+// makes all changes in b.Sets. Otherwise it makes none.
 func (m *Machine) setMetadata(b *MetadataBatch) Result {
 	for _, check := range b.Checks {
 		if r, _ := tree(&m.metadata).Get(check.Key); r.version != check.Version {

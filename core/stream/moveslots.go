@@ -35,7 +35,7 @@ type ticketSet struct {
 //
 // The set is a bitmap over the range from the oldest ticket to the newest. That range can be huge: a stream that always
 // has unflushed bytes keeps its old ticket, while other streams get a new one after each flush. The bitmap could then
-// take gigabytes, so newTicketSet leaves it nil if the tickets are too sparse.
+// take gigabytes. So newTicketSet allocates no bitmap if it would need more than one word per entry of the queue.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -57,7 +57,8 @@ func (t *ticketSet) has(ticket uint64) bool {
 }
 
 // moveSlots carries out a split. It moves the streams and metadata entries in the slots of child.share from m to the
-// child, together with their totals and queue entries.
+// child. It also moves their part of the usage totals, and the streams' entries in the flush, eviction and deadline
+// queues.
 func (m *Machine) moveSlots(child *Machine) {
 	from, l := &m.local, &child.local
 	l.media, l.dropFlushed = mediaTypes{maps.Clone(from.media.known)}, from.dropFlushed
@@ -172,9 +173,9 @@ func (p *slotMove) usage(s *state) {
 	}
 }
 
-// moveCold returns the state of s for the child group. The child refers to the same cold objects by other numbers (see
-// translate), so moveCold converts the numbers in the stream's flushed ranges. It also adds each range to the totals of
-// its object in p.ranges.
+// moveCold returns the state that the stream s must have in the child group. The stream's bytes stay in the same cold
+// objects, but the child refers to those objects by different numbers than the parent does (see translate). So moveCold
+// converts the object numbers in the stream's flushed ranges. It also counts each range in p.ranges, under its object.
 func (p *slotMove) moveCold(s *state) *state {
 	if len(s.cold) == 0 {
 		return s

@@ -10,7 +10,8 @@ import (
 // digits that are ten times the incarnation.
 //
 // The factor of ten leaves the last digit spare. The server writes it as zero, and ignores it in tokens from clients.
-// Some clients add one to a token in order to read on after it, and that must not change the incarnation.
+// This is for clients such as the Yjs server, which add 1 to the second number to ask for the data after an offset.
+// Without the spare digit, the resulting token would name another incarnation.
 //
 // All tokens have the same length, so sorting them as text sorts them by position (PROTOCOL.md section 8). Streams that
 // were migrated from release 0.1 use another format: see LegacyIncarnation.
@@ -27,8 +28,9 @@ const (
 // MaxOffset is the largest position that an offset token can carry; a stream never grows beyond it.
 const MaxOffset = 9_999_999_999_999_999
 
-// MaxIncarnation is the upper limit for incarnations. An offset token contains ten times the incarnation, and the limit
-// keeps that value small enough for a JavaScript number to hold exactly.
+// MaxIncarnation is the upper limit for incarnations. The second number in an offset token is ten times the
+// incarnation. Some clients, such as the Yjs server, store that number as a JavaScript number. The limit keeps it below
+// 2^53, so that it is not rounded.
 const MaxIncarnation = 900_000_000_000_000
 
 // Errors for offset tokens.
@@ -107,9 +109,9 @@ const LegacyIncarnation = 1 << 62
 // MigratedFloor is the lowest incarnation that a new stream can get in a group that has streams migrated from release
 // 0.1.
 //
-// In such a group, it lets the server tell the two offset formats apart by the number after a token's underscore. In a
-// legacy token, that number is a position. In a current token, it is ten times the incarnation, and so at least
-// 10*MigratedFloor. In practice, no stream is long enough to have such a position.
+// This minimum lets the server tell the two offset formats apart by the number after a token's underscore. In a legacy
+// token, that number is a position. In a current token, it is ten times the incarnation, and so at least
+// 10*MigratedFloor in such a group. In practice, no stream is long enough to have so high a position.
 const MigratedFloor = 1 << 48
 
 // lastDigitShift is the bit position in Offset.Incarnation at which ParseOffset saves the last digit of an offset
@@ -118,8 +120,8 @@ const MigratedFloor = 1 << 48
 // Normally that digit is ignored. But a token whose first half is zero may be a legacy offset. Its second half is then
 // a position, and every digit of it matters. So ParseOffset saves the digit for such tokens only.
 //
-// The saved digit does no harm on nodes of earlier releases. They forward Offset.Incarnation unchanged, and do not use
-// it if the position is 0.
+// A node of an earlier release may receive an Offset with a saved digit. That is harmless, because the digit is saved
+// only if Offset.Position is 0. Such a node then does not use Offset.Incarnation, except to forward it unchanged.
 const lastDigitShift = 56
 
 // LegacyHistory returns the OffsetHistory of a stream whose offsets all have the format of release 0.1.
@@ -176,8 +178,8 @@ func (i *Info) Resolve(o Offset) Offset {
 }
 
 // Legacy reports whether newly appended bytes get offsets in the format of release 0.1. That holds for a stream that
-// was migrated from that release, and for its forks. A restore of the cluster switches such streams to the current
-// format.
+// was migrated from that release, and for its forks. It stops holding after a restore, which gives all later bytes
+// offsets in the current format.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 
 // present returns the incarnation that the offsets of newly appended bytes carry. id is the stream's ID.

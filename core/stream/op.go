@@ -103,12 +103,12 @@ const (
 	// Operations of the class reservesDisk are refused while the disk is full. Clients can cause any number of them, so
 	// they could use up the remaining space. That includes OpTouch, which clients cause by reading.
 	reservesDisk diskRule = iota + 1
-	// skipsDiskCheck operations are accepted while the disk is full, and may use the journal's emergency reserve. Each
-	// of them does one of the following:
-	//   - It frees space.
+	// Operations of the class skipsDiskCheck are accepted while the disk is full. They may use the space that the
+	// journal keeps in reserve for that case. Each of them does one of the following:
+	//   - It frees space, like OpDelete.
 	//   - It prepares for a later operation that frees space (OpDate, OpBucket, OpUpgrade).
-	//   - It completes work that was accepted earlier.
-	//   - It changes the cluster's layout.
+	//   - It completes work that was accepted earlier, such as the creation of a fork.
+	//   - It changes how slots are assigned to groups, like OpSplit.
 	skipsDiskCheck
 )
 
@@ -157,8 +157,8 @@ func (op Op) HasQuota() bool { return op.properties().quota != noQuota }
 // AddsStream reports whether the operation counts against limits on the number of streams.
 func (op Op) AddsStream() bool { return op.properties().quota == streamQuota }
 
-// NeedsCheckpoint reports whether a new checkpoint is needed after the operation. It is false for internal bookkeeping,
-// which a restore can lose without any effect that clients see.
+// NeedsCheckpoint reports whether the operation makes the group's latest checkpoint out of date. It is false for
+// internal bookkeeping, such as OpFlush. If a restore loses such a change, clients see no difference.
 func (op Op) NeedsCheckpoint() bool { return op.properties().checkpoint != bookkeeping }
 
 // allocatesIncarnation reports whether applying the operation may allocate an incarnation.

@@ -25,8 +25,8 @@ type untrimmed struct {
 	memory int64 // bytes that the trim would have freed
 }
 
-// maxUntrimmed is how many earlier states of a pinned stream are kept, one for each trim. A response in progress may
-// fail if the stream is trimmed more often than this.
+// maxUntrimmed limits the saved states of a pinned stream. Each trim saves one (see untrimmed), and beyond the limit
+// the oldest is dropped. A response that still needs bytes from the dropped state then fails.
 const maxUntrimmed = 16
 
 // Pin keeps the stream with the incarnation id readable for a response in progress, even if the stream is deleted or
@@ -44,9 +44,9 @@ func (m *Machine) Pin(id uint64) {
 	h.readers++
 }
 
-// pinCopy pins dst, a fork's private copy of its inherited bytes, if a response in progress has pinned the fork (see
-// Pin). That response may still need to read the copy. The copy stays pinned until the fork is unpinned. Call pinCopy
-// before trimming or removing the copy.
+// pinCopy extends the pin of a fork to dst, the internal stream with the fork's copy of its inherited bytes. The
+// responses that have pinned the fork (see Pin) may still need to read those bytes. dst stays pinned until the fork is
+// unpinned. If the fork is not pinned, pinCopy does nothing. Call it before trimming or removing dst.
 func (m *Machine) pinCopy(fork, dst *state) {
 	if h := m.local.pins[fork.id]; h != nil && h.copyID == 0 {
 		h.copyID = dst.id
@@ -131,8 +131,8 @@ func (m *Machine) findForRange(name Name, id, from, to uint64) (*state, error) {
 // findForRead returns the stream with the given name and incarnation, for a read that ends at position "to". Its errors
 // are those of Machine.find.
 //
-// It also finds a removed stream that is still in memory because a response in progress has pinned it (see Pin). For
-// such a stream, "to" must not be beyond the tail.
+// It also finds a removed stream that is still in memory because a response in progress has pinned it (see Pin). It
+// ignores such a stream if "to" is beyond the stream's tail.
 func (m *Machine) findForRead(name Name, id, to uint64) (*state, error) {
 	if h := m.local.pins[id]; h != nil && h.removed != nil && to <= h.removed.tail {
 		return h.removed, nil

@@ -75,8 +75,8 @@ func (a *recordRanges) with(newest Records) *recordRanges {
 	return next
 }
 
-// at returns the record range of an earlier append. distance is 0 for the latest append, 1 for the previous one, and so
-// on.
+// at returns the record range of one of the producer's recent appends. distance is 0 for the latest append, 1 for the
+// one before it, and so on. If that range is no longer stored, at returns UnknownRecords().
 func (a *recordRanges) at(distance uint64) Records {
 	switch {
 	case a == nil:
@@ -96,8 +96,10 @@ func (p *producer) idleLonger(q *producer) bool {
 	return p.used < q.used || p.used == q.used && p.id < q.id
 }
 
-// checkAppend is like check, but also handles an append that uses several sequence numbers: c.Producer.Seq and the
-// c.SeqSpan numbers before it. Either all of them must be new, or all must have been accepted before. If only some are
+// checkAppend is like check, but also handles an append that uses a range of sequence numbers. The range ends at
+// c.Producer.Seq, and includes the c.SeqSpan numbers before that one.
+//
+// The append is new if all numbers in the range are new, and a duplicate if all were accepted before. If only some are
 // new, the error wraps ErrSequenceGap and gives the number at which the producer must continue.
 func (p *producer) checkAppend(c *Command) (verdict, error) {
 	v, err := p.check(c.Producer)

@@ -13,7 +13,8 @@ const (
 	// producerRetention is a time in milliseconds, counted from a producer's last append. It has two uses:
 	//   - An ordinary producer cannot be evicted during this time. Clients retry unanswered appends within it, and the
 	//     stream needs the producer's state to recognise a retry as a duplicate.
-	//   - A temporary producer (see TemporaryPrefix) is removed after this time.
+	//   - A temporary producer (see TemporaryPrefix) expires after this time, even if the stream is below its limit of
+	//     producers. At the limit, it can be evicted sooner (see temporaryRetention).
 	producerRetention = 10 * 60 * 1000
 	// temporaryRetention is how long, in milliseconds, a temporary producer is safe from eviction after its last
 	// append. Eviction happens only when the stream has reached its limit of temporary producers, and a new one
@@ -28,7 +29,8 @@ const (
 	maxExpired = 64
 )
 
-// TemporaryProducers returns the maximum number of temporary producers that one stream may have.
+// TemporaryProducers returns the maximum number of temporary producers that one stream may have. That is six times the
+// limit for ordinary producers, but at most maxTemporary.
 func (l Limits) TemporaryProducers() int { return min(6*l.producers(), maxTemporary) }
 
 func (l Limits) producers() int {

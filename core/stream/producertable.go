@@ -99,7 +99,7 @@ func (t *producerTable) oldest() (oldest *producer) {
 	return oldest
 }
 
-// lastUse returns the latest time at which a producer was used.
+// lastUse returns the time of the most recent append by any producer in the table, in Unix milliseconds.
 func (t *producerTable) lastUse() (used int64) {
 	if t.many != nil {
 		if newest, ok := ordered(t.many).Max(); ok {

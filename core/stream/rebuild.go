@@ -97,9 +97,11 @@ func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	})
 }
 
-// Salvage rescues flushed bytes that are still in memory, but whose cold object is lost. It marks these bytes, and all
-// later bytes of their stream, as unflushed, so that they will be flushed again. It calls lost to find out whether an
-// object is lost. Call Settle afterwards.
+// Salvage is used during a restore from a replica. It rescues flushed bytes whose cold object is lost, but which the
+// replica still has in memory. It marks these bytes, and all later bytes of their stream, as unflushed, so that they
+// will be flushed again. It calls lost to find out whether an object is lost. Call Settle afterwards.
+//
+// This method is unrelated to the type Salvage, which deals with a damaged index.
 func (m *Machine) Salvage(lost func(object uint64) bool) {
 	m.streams.eachCached(func(s *state) {
 		from := s.begin().Position

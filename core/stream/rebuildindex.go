@@ -19,9 +19,11 @@ type RebuiltIndex struct {
 // RebuildIndex rebuilds a damaged index with the help of a checkpoint. eachEntry must call add for every stream entry
 // of the checkpoint.
 //
-// The new index starts with the checkpoint's entries. The entries of the index tables that are newer than the damaged
-// ones are then added, and take precedence. RebuildIndex fails unless the result has the checksum of the original
-// index, so the result never contains outdated entries.
+// The new index starts with the checkpoint's entries. RebuildIndex then adds the entries of the intact tables that were
+// written after all damaged ones. These replace the checkpoint's entries of the same streams.
+//
+// The checkpoint may be too old or too new to stand in for the damaged tables. So RebuildIndex compares the checksum of
+// the result with that of the original index, and fails with ErrOtherEntries if they differ.
 func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) error) (*RebuiltIndex, error) {
 	t := s.streams
 	if t.broken != nil || t.disk == nil {
@@ -65,10 +67,10 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns an index with only those layers of l that are newer than every damaged table.
+// intact returns an index with the newest tables of l, up to but not including the first one that is damaged.
 //
-// Damage is detected only when a table is read. So intact tests these layers by reading their stream entries. If it
-// finds more damage, it tries again with fewer layers.
+// Damage is detected only when a table is read. So intact reads all stream entries of the tables that it is about to
+// return. If it finds more damage, it tries again with fewer tables.
 func (l *layers) intact() *layers {
 	for {
 		damaged := slices.IndexFunc(l.stack, func(in layer) bool { return in.Err() != nil })

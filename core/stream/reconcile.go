@@ -16,8 +16,10 @@ type Lost struct {
 // those of child groups to shared cold objects. The groups slice is indexed by group number, and groupOf returns the
 // group of a stream.
 //
-// Reconcile also renews every sliding TTL, as if the stream had been used at time now. While it runs, a group with an
-// Index keeps only about Index.Batch stream entries in memory.
+// Reconcile also renews every sliding TTL, as if the stream had been used at time now. So the time during which the
+// cluster was down does not count against the TTL.
+//
+// While Reconcile runs, a group with an Index keeps only about Index.Batch stream entries in memory.
 //
 // Afterwards, call Renew and check Err on each group, before the group accepts appends.
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
@@ -150,12 +152,12 @@ func (m *Machine) drop(s *state) {
 	tree(&m.outbox).Clear()
 }
 
-// updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, or are
-// hidden from clients.
+// updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, are
+// soft-deleted, or are recorded as expired.
 //
-// Machine.update scans all streams, which is slow. So updateRetained first looks at the retained streams alone, which
-// the index lists separately. If selects is false for all of them, the scan is skipped. With more than referenceBatch
-// retained streams, it goes on to the scan anyway, because that is faster than so many lookups.
+// Machine.update scans all streams, which is slow. So updateRetained first checks whether there is anything to change.
+// It looks up only the retained streams, which the index lists separately, and returns if selects is false for all of
+// them. It gives up this check after referenceBatch streams, because a scan is faster than that many lookups.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	scan, seen := false, 0
 	m.streams.eachRetained(func(s *state) bool {
@@ -172,9 +174,11 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone is used during a restore, to delete a stream that was deleted after its checkpoint was written. It reports
-// whether it deleted the stream. Despite the name, it only soft-deletes the stream, because forks may still read it.
-// Reconcile later removes the stream if no fork reads it.
+// Tombstone repeats a deletion during a restore. The stream is still in the restored checkpoint, but a heartbeat says
+// that it was deleted later. Tombstone reports whether it deleted the stream.
+//
+// Despite the name, it only soft-deletes the stream, because forks may still read it. Reconcile later removes the
+// stream if no fork reads it.
 //
 // The incarnation argument says which stream of this name was deleted. If the machine's stream has a higher
 // incarnation, it was created after the deletion, and Tombstone leaves it alone.

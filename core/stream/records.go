@@ -39,7 +39,8 @@ func (s *state) recordsSince(first uint64) Records {
 func CountRecords(stored []byte) uint64 { return uint64(bytes.Count(stored, []byte{'\n'})) }
 
 // startCountAndDigest sets up the digest of the new stream s, which c creates. For a JSON stream it also sets up the
-// record count. A fork counts records only if c says how many it inherits.
+// record count. A fork's count starts at the number of records that it inherits, which is c.Before. If c.Before is nil,
+// the fork does not count records.
 func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	if m.level == 0 {
 		return

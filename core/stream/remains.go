@@ -10,8 +10,9 @@ import (
 
 // Salvager is an optional interface of Tables, for an implementation that can read the intact parts of a damaged table.
 type Salvager interface {
-	// Salvage returns the rows in intact blocks. If the second argument is true, it also tries to repair damaged blocks
-	// by flipping one bit, and includes their rows. Such a repair may be wrong.
+	// Salvage returns the rows in the intact blocks of the table with the given id. If correct is true, it also tries
+	// to repair each damaged block, on the assumption that a single bit is wrong. The rows of repaired blocks are
+	// included in the result, but may be wrong.
 	Salvage(id uint64, correct bool) (*Remains, error)
 }
 
@@ -38,8 +39,11 @@ func (r *Remains) mayLack(key []byte) bool {
 	}) && (r.MayHave == nil || r.MayHave(key))
 }
 
-// names returns the stream names in the keys g.After and g.Before. An empty name means that the range of names is open
-// at that end. ok is false if no stream entry can be lost in g, because g covers only secondary keys (see keyEntry).
+// names converts the bounds of g from index keys to stream names. An empty name means that the range of names is open
+// at that end.
+//
+// ok is false if g cannot contain any stream entry. That is possible because a table also has secondary keys, which
+// only list streams, for example by deadline (see secondaryKeys).
 func (g Gap) names() (after, before Name, ok bool) {
 	if len(g.After) > 0 && g.After[0] > keyEntry || len(g.Before) > 0 && g.Before[0] < keyEntry {
 		return "", "", false
@@ -59,8 +63,8 @@ type Fallback struct {
 	// From and To are log indexes that say how recent the Fallback is. Its entries all show the group's state at the
 	// same log index. That index is not known exactly, but is between From and To, inclusive.
 	//
-	// Both fields are 0 if no such bounds are known. They are also 0 if the Fallback may lack some of the group's
-	// streams.
+	// Both fields are 0 if no such bounds are known. They must also be 0 if the Fallback may lack some of the group's
+	// streams. With bounds, a Salvage may conclude that a stream that the Fallback lacks did not exist.
 	From, To uint64
 	Share    slot.Share
 
@@ -217,8 +221,9 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan reports whether the stream entry s may be newer than the entry that the Fallback f has for the same stream.
-// s comes from the readable part of the damaged index. A repair uses the answer to choose between the two entries.
+// newerThan chooses between two substitutes for a lost stream entry: s, from the readable part of the damaged index,
+// and the entry in the Fallback f. It returns true to choose s, which it does if s may have changed after log index
+// f.From. If the age of f is unknown (f.From is 0), it chooses s unless s is a tombstone.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

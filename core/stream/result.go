@@ -103,7 +103,8 @@ var (
 // ErrNotFound, and the receiver recognises it by its text.
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
-// errIncomplete is the error for a malformed command. This build never proposes such a command.
+// errIncomplete means that a command lacks a field that its operation needs, or is otherwise malformed. Only a bug or
+// another build can produce such a command.
 var errIncomplete = errors.New("command lacks what its operation is about")
 
 // Errors for a producer's epoch and sequence number (PROTOCOL.md 5.2.1).

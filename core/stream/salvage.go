@@ -11,9 +11,11 @@ import (
 // has two problems to solve.
 //
 // The first problem is lost stream entries. A stream is "in doubt" if its newest entry may have been in a damaged part
-// of the index. If an older table still has an entry for the stream, Salvage uses that entry. It is outdated, but shows
-// a state that the stream really had. Salvage skips the stream's later commands and reports them as lost, because it is
-// unknown whether they were accepted, and at which offsets. There are two exceptions (see mayTry):
+// of the index. Salvage then uses the stream's entry from an older table or from the Fallback, if there is one. That
+// entry may be outdated, but shows a state that the stream really had.
+//
+// While a stream is in doubt, Salvage skips its commands and reports them as lost. It cannot know whether they were
+// accepted, or at which offsets. There are two exceptions (see mayTry):
 //   - An OpCreate for a name without any entry is assumed to have created a new stream.
 //   - An OpDelete without a condition or an identity is applied.
 //
@@ -31,8 +33,11 @@ type Salvage struct {
 	index    *damagedIndex // nil if no row is lost
 
 	// from and to are log indexes that say how recent the stream entries from the Fallback are. Those entries include
-	// the effect of all commands up to "from", and of no command after "to". For the commands in between, it is
-	// unknown. Both fields are 0 if there is no Fallback, or if its entries may be older than the lost ones.
+	// the effect of all commands up to "from", and of no command after "to". They may or may not include the commands
+	// in between.
+	//
+	// Both fields are 0 if the replay cannot rely on the Fallback: there is none, or its entries may be older than the
+	// entries that the index has lost.
 	from, to uint64
 
 	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
@@ -49,8 +54,9 @@ type Salvage struct {
 // damaged. For that, Index.Tables must implement Salvager. f supplies the lost entries, and may be nil.
 //
 // m must be one of these:
-//   - a machine that was just read from a Raft snapshot. Pass nil as child.
-//   - the initial state of a split's child group. Pass that Child as child.
+//   - A machine that was just read from a Raft snapshot. Pass nil as child.
+//   - The initial state of a split's child group. Pass that Child as child. If a Salvage of the parent has replayed the
+//     split, the child's Salvage takes over what that one knew about lost entries, and f is not used.
 func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 	if child != nil && child.salvage != nil {
 		return child.salvage.clone(m), nil
@@ -65,9 +71,10 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		original.refs.release()
 		return v, err
 	}
-	// The function below rebuilds the index, and reports whether all stream entries were recovered. That is so if the
-	// rebuilt entries have the count and the checksum that the Raft snapshot recorded. A match proves two things: each
-	// repair of a flipped bit was right, and each lost entry was replaced by an equal one.
+	// whole rebuilds the index, and reports whether all stream entries were recovered. That is so if the rebuilt
+	// entries have the count and the checksum that the Raft snapshot recorded. Such a match proves that each bit that
+	// was flipped to repair a block was the right one. It also proves that each substitute for a lost entry equals that
+	// entry.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count
@@ -163,8 +170,8 @@ func (v *Salvage) isAssumed(name Name) bool { return v.unconfirmed() && v.assume
 
 // mayTry reports whether the replay should apply c even though the state of the command's stream is unknown (see
 // Salvage). Two kinds of command qualify:
-//   - an OpCreate for a name that has no stream entry;
-//   - an OpDelete without a condition or an identity.
+//   - An OpCreate for a name that has no stream entry. The replay assumes that the stream was new.
+//   - An OpDelete without a condition or an identity. It deletes the stream whatever the stream's state is.
 //
 // But mayTry always returns false if c is at or before log index v.to. The stream entries that came from the Fallback
 // may then already include the effect of c.
@@ -223,7 +230,8 @@ func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 }
 
 // applied is called after the replay has applied c, with the result r. If stream entries are lost, r may differ from
-// the result that c originally had. applied records the guesses that the replay makes by going on with r.
+// the result that c originally had. For example, an OpCreate may create a stream although it originally found an
+// existing one. In such cases, applied records which streams and incarnations are now uncertain.
 //   - doubtful is true if the state of one of the command's streams was unknown ("in doubt", see Salvage).
 //   - before is the value of the incarnation counter before c was applied.
 func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
@@ -252,9 +260,10 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 	}
 }
 
-// confirm checks whether the command c proves that the replay has guessed an incarnation correctly (see Salvage). c
-// comes from the original log, so the incarnations in it are the true ones. If the replay gave a stream the incarnation
-// that c has for it, confirm raises v.confirmed to that incarnation.
+// confirm checks whether the command c proves that the replay has guessed correctly how many incarnations were
+// allocated (see Salvage). c may name a stream together with the incarnation that the stream originally had. If the
+// replay gave the stream that same incarnation, the counter was right up to there, and confirm raises v.confirmed to
+// it.
 //
 // If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that came from the
 // Fallback may be recent enough to include this flush already. confirm removes the ranges of such streams from c.
@@ -281,8 +290,8 @@ type Salvaged struct {
 	Unconfirmed []Name // streams whose incarnation may differ from the original; pass them to Renew with AllOffsets
 }
 
-// Finish ends the replay, and reports what was lost. It also removes the stream snapshots that have lost a part (see
-// dropUnpaired). Call Finish after the last command of the log is replayed, and then call Machine.Settle.
+// Finish ends the replay, and reports what was lost. It also removes each stream snapshot whose description or content
+// was lost (see dropUnpaired). Call Finish after the last command of the log is replayed, and then call Machine.Settle.
 func (v *Salvage) Finish() (*Salvaged, error) {
 	out := new(Salvaged)
 	if v.index == nil {

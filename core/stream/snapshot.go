@@ -180,7 +180,8 @@ func (s *Snapshot) writeCounters(e *itemWriter) {
 	})
 }
 
-// writeChild ends the snapshot with the initial state of the latest split's child.
+// writeChild writes the last part of a snapshot that was taken during a split: the child group's initial state. That
+// state is written as a complete snapshot of its own.
 func (s *Snapshot) writeChild(e *itemWriter, local bool) (int64, error) {
 	if !e.item(itemChild, s.child.append) {
 		return e.written, e.err
@@ -352,8 +353,9 @@ func (in *restorer) register(s *state) {
 	}
 }
 
-// setCounters decodes the item that holds the group's counters (see writeCounters). The item has five counters, and up
-// to two optional values: the feature version and m.removed. Each is 0 if it is absent.
+// setCounters decodes the item that holds the group's counters (see writeCounters). The item has five counters. Up to
+// two optional values follow, and each is 0 if it is absent: the feature version, and m.removed, which keeps the
+// identities of removed streams from being reused (see retireIdentity).
 func (m *Machine) setCounters(d *Decoder) {
 	c := d.uints()
 	if len(c) < 5 || len(c) > 7 {

@@ -31,9 +31,9 @@ type SpillOptions struct {
 	// If Rewrite is true, the spill replaces all index tables. No data of removed streams, and no outdated entries,
 	// then remain in the index.
 	Rewrite bool
-	// Room limits the disk space that the spill needs. A spill writes a new table that merges its own rows with the
-	// newest existing tables. Room is the most bytes of existing tables that it may merge. There is no limit if Room is
-	// 0 or Rewrite is set.
+	// Room limits the disk space that the spill needs. A spill merges its own rows and the newest existing tables into
+	// one new table, so for a time the merged tables are on disk twice. Their total size may be at most Room bytes.
+	// There is no limit if Room is 0 or Rewrite is set.
 	Room int64
 }
 
@@ -280,7 +280,8 @@ func (m *Machine) DropTombstones(published uint64) {
 
 // spillBatch keeps the cache small during bulk work, such as reading a snapshot. It spills synchronously in two cases:
 //   - The cache has grown by more than Index.Batch entries since spillBatch last spilled.
-//   - Unusually large entries of idle streams take more memory than ExcessLimit allows.
+//   - The entries of idle streams are so large that they exceed their memory budget (see ExcessLimit). An entry can be
+//     large because its stream has many producers, for example.
 //
 // The caller must have exclusive use of the machine. If the spill fails, Machine.Err returns the error from then on.
 func (m *Machine) spillBatch() error {

@@ -12,12 +12,14 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// A split moves half of a group's slots to a new group, the child. It moves everything in those slots: streams with
-// their bytes, producers, references and forks, and metadata entries. A single command does this, so parent and child
-// are the same on every replica.
+// A split moves half of a group's slots to a new group, the child. It moves everything in those slots: the metadata
+// entries, and the streams with their bytes, their producers and the references between forks and sources. The move
+// happens in a single command, so every replica gets the same parent and the same child.
 //
-//	split       creates the child's state, and keeps a copy in the parent
-//	split done  the child has its state on disk, so the parent drops the copy
+// A split consists of two commands in the parent's log:
+//
+//	OpSplit      creates the child's state, and keeps a copy in the parent
+//	OpSplitDone  the child has its state on disk, so the parent drops the copy
 //
 // Between the two commands, the child's initial state is part of the parent's replicated state. A replica that was
 // offline gets it from the parent's snapshot or log.
@@ -46,8 +48,9 @@ type Child struct {
 	salvage *Salvage // set if a Salvage replayed the split: its state at that point, from which the child's replay continues
 }
 
-// Machine returns a machine with the child's initial state. The caller owns that machine. The first call is fast,
-// because it returns the machine that the split has built. Each later call has to build a copy.
+// Machine returns a machine with the child's initial state. The caller owns that machine, and may change it. The first
+// call is fast, because it hands over the machine that the split has built. Each later call builds a new machine, by
+// encoding and decoding the initial state.
 func (h *Child) Machine() (*Machine, error) {
 	if live := h.live.Swap(nil); live != nil {
 		return live, nil
@@ -162,11 +165,13 @@ func (m *Machine) Own(share slot.Share) {
 // divided reports whether the group is the parent or the child of a split.
 func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSlots) > 0 }
 
-// Share returns the slots that the group owns. A listing of the group contains only streams in these slots.
+// Share returns the slots that the group owns. Methods that list the group's streams return only streams in these
+// slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
-// Claim is like Share, but returns nil if the group still has its initial slots, because it was never the parent or the
-// child of a split. The result is stored in the object store, in the root of the group's checkpoint and in heartbeats.
+// Claim returns the group's slots in the form in which the manifest records them. The result is nil if the group was
+// never the parent or the child of a split. A reader of the manifest then assumes that the group has its initial slots.
+// (This method is unrelated to claiming a root.)
 func (m *Machine) Claim() *slot.Share {
 	if !m.divided() {
 		return nil
@@ -181,7 +186,8 @@ func (m *Machine) MovedSlots() []MovedSlots { return m.movedSlots }
 func (m *Machine) CheckName(name Name) error { return m.checkKey(name.Affinity()) }
 
 // CheckHome returns an error that wraps ErrMoved if the metadata entries with the given home belong to another group. A
-// home is the string that is hashed to select an entry's slot. Use HomeOf to get the home of a key.
+// home is the string that is hashed to select an entry's slot. Use HomeOf to get the home of a key. Entries with an
+// empty home have no slot, so CheckHome returns nil for them.
 func (m *Machine) CheckHome(home string) error {
 	if home == "" {
 		return nil

@@ -25,7 +25,8 @@ type streamSet struct {
 	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
 
 	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
-	// a change.
+	// a change. Stamps let a checkpoint find the streams that have changed since the previous one. If the previous
+	// checkpoint is older than stampFloor, that does not work, and the next one must contain all streams.
 	changed    uint64 // of the newest change of an entry
 	flushStamp uint64 // of the newest flush
 	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
@@ -235,7 +236,8 @@ func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*s
 	}))
 }
 
-// eachRetained visits the streams that are forks, have forks, or are hidden from clients.
+// eachRetained visits the streams that are forks, have forks, are soft-deleted, or are recorded as expired. It stops
+// when visit returns false.
 func (t *streamSet) eachRetained(visit func(*state) bool) {
 	t.eachKeyed(keyRetained, (*state).isRetained, visit)
 }

@@ -11,8 +11,8 @@ import (
 // A transaction atomically appends to several streams with the same affinity key. Each of its Appends is a Command that
 // appends, closes, or does both. Their payloads are concatenated in the transaction's Data.
 
-// transact applies OpTransaction. It first tries the appends on copies of the streams, so that a refusal changes
-// nothing.
+// transact applies OpTransaction. It first tries the appends on copies of the streams, so that none of them takes
+// effect if one is refused.
 func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	for i := range c.Appends {
 		if s, ok := m.streams.Get(c.Appends[i].Name); ok {

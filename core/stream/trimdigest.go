@@ -73,9 +73,9 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 	return s.Err()
 }
 
-// DigestIsNeeded reports whether a checkpoint may keep the digest in its stream entry e. The digest contains up to 63
-// of the stream's last bytes in clear text, because SHA-256 buffers its last partial block. The checkpoint must not
-// preserve these bytes once they should be erased.
+// DigestIsNeeded reports whether the digest in e, a stream entry of a checkpoint, may stay in the object store. The
+// digest contains up to 63 of the stream's last bytes in clear text, because SHA-256 buffers its last partial block. If
+// these bytes were trimmed or deleted after e was written, they must not survive in the checkpoint.
 //
 // The result is true if the digest has no such bytes, or if the stream still stores them according to the snapshot s.
 // It is false if they have since been trimmed or deleted. It can also be false because the index is damaged, so check

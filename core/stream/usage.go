@@ -38,7 +38,7 @@ func (m *Machine) Streams() int { return m.streams.Len() - m.local.expired - m.l
 // Expired is the number of expired streams that are kept for their grace period.
 func (m *Machine) Expired() int { return m.local.expired }
 
-// Time is the time of the last successful command, in Unix milliseconds.
+// Time returns the timestamp (Command.Now) of the last command that succeeded, in Unix milliseconds.
 func (m *Machine) Time() int64 { return m.time }
 
 // Memory returns how much memory, in bytes, is allocated for the hot bytes of all streams.
@@ -47,8 +47,8 @@ func (m *Machine) Memory() int64 { return m.local.memory }
 // Unflushed returns the total number of bytes in the group's streams that are not yet in a cold object.
 func (m *Machine) Unflushed() int64 { return m.local.unflushed }
 
-// LastObject returns the highest number that this group has recorded for a cold object of its own. A new object must
-// have a higher number.
+// LastObject returns the highest number of a cold object that this group has created and recorded in its state. An
+// OpFlush is accepted only if its object has a higher number.
 func (m *Machine) LastObject() uint64 { return m.lastObject }
 
 // Objects returns the numbers of the cold objects that the state references, in ascending order.
@@ -156,8 +156,8 @@ func (all *overheads) countStream(s *state, sign int64) {
 	all.count(s.name.Bucket(), o, sign)
 }
 
-// countEntry adds a metadata entry to the Overhead of the built-in bucket, or subtracts it if sign is -1. It ignores
-// entries that do not belong to a subscription.
+// countEntry adds the size of a subscription's metadata entry to the Overhead of the built-in bucket, or subtracts it
+// if sign is -1. Only that bucket has subscriptions. countEntry ignores all other metadata entries.
 func (all *overheads) countEntry(key string, value []byte, sign int64) {
 	o := Overhead{MetadataBytes: int64(len(key) + len(value))}
 	switch kind, _, _ := strings.Cut(key, "/"); kind {

@@ -9,8 +9,8 @@ import (
 // and their results stay valid afterwards. They read the index for streams that are not cached. A method without an
 // error result skips entries that it cannot read, so check Err.
 
-// Stat describes a stream as clients see it at now (Unix milliseconds), with its attributes. It
-// returns ErrNotFound or ErrGone, or an error that wraps ErrMoved.
+// Stat describes a stream as clients see it at now (Unix milliseconds), with its attributes. It fails with ErrGone, or
+// with an error that is or wraps ErrNotFound, ErrMoved or ErrIndex.
 func (m *Machine) Stat(name Name, now int64) (Info, error) {
 	s, err := m.find(name)
 	if err != nil {
@@ -25,7 +25,7 @@ func (m *Machine) Stat(name Name, now int64) (Info, error) {
 }
 
 // Touched returns the time of a stream's last write or TTL renewal, in Unix milliseconds. It returns 0 if there is no
-// such stream. The method is needed because Stat does not fill in Info.Touched.
+// such stream. Stat leaves Info.Touched empty, so a caller that needs the field fills it in with this method.
 func (m *Machine) Touched(name Name) int64 {
 	if s, ok := m.streams.Get(name); ok {
 		return s.touched
@@ -84,8 +84,8 @@ func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	return s.plan(from, min(to, s.tail), int(to-from))
 }
 
-// ColdPlan is like InheritedPlan, but never reads from memory. For flushed bytes, the plan points to their cold object,
-// even if they are also still in memory. The plan stops before the first unflushed byte.
+// ColdPlan is like InheritedPlan, but its plan never refers to hot bytes. For flushed bytes, the plan points to their
+// cold object, even if they are also still in memory. The plan stops before the first unflushed byte.
 func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.findForRange(name, id, from, to)
 	if err != nil {
@@ -210,7 +210,8 @@ func (s *state) listed(now int64) (info Info, visible bool) {
 	return info, true
 }
 
-// First returns the first position of a stream that clients may read. It also works for a pending fork.
+// First returns the position of a stream's first untrimmed byte, with the number of records before it. It also works
+// for a stream that clients cannot see, such as a pending fork. It returns the zero Mark if there is no such stream.
 func (m *Machine) First(name Name) Mark {
 	s, ok := m.streams.Get(name)
 	if !ok {

@@ -1,7 +1,9 @@
 // Package ca is the certificate authority (CA) of a cluster. It issues the nodes' certificates and rotates the
 // authority that signs them.
 //
-// An authority is a CA certificate with its key. All nodes share one list of authorities, which is kept in a secret.
+// An authority is a CA certificate with its key. All nodes share one list of authorities. It is kept in a Secret, such
+// as an entry in AWS Secrets Manager.
+//
 // Nodes trust a new authority long before it starts signing, and still trust an old one long after it has stopped. So
 // every node always accepts the certificates of all others. Which authority signs depends only on the authorities'
 // certificates and the current time.
@@ -93,7 +95,8 @@ func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key [
 	return certificate, key, err
 }
 
-// Due reports whether a node or the edges should get a new certificate.
+// Due reports whether the certificate of a node or of the edges should be replaced. It should once half of its lifetime
+// has passed, or if it cannot be parsed.
 func Due(certificate []byte, now time.Time) bool {
 	c, err := parse(certificate)
 	return err != nil || now.After(c.NotAfter.Add(-certificateLifetime/2))

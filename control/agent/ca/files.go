@@ -43,8 +43,10 @@ type Files struct {
 
 var errGone = errors.New("the secret with the CA is gone, and this node has certificates of it: restore the secret")
 
-// Refresh renews both the authorities, which are kept in the secret, and the node's TLS files, if they are due. It
-// creates the secret if it does not exist.
+// Refresh first renews the authorities in the secret, and then the node's TLS files, each only if it is due.
+//
+// If the secret does not exist, Refresh creates it with a new CA. But if the node already has its TLS files, the secret
+// must have been lost, and Refresh returns an error instead.
 func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	all, err := f.renewAuthorities(ctx, s, now)
 	if errors.Is(err, objstore.ErrConflict) {
@@ -71,7 +73,7 @@ func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	return errors.Join(f.write(KeyFile, key), f.write(NodeFile, certificate))
 }
 
-// Complete reports whether the node has all files.
+// Complete reports whether the node has all three TLS files: its certificate, its key and the trusted CA certificates.
 func (f Files) Complete() bool {
 	for _, name := range []string{NodeFile, KeyFile, TrustedFile} {
 		if text, err := f.read(name); err != nil || text == nil {

@@ -26,12 +26,12 @@ func (k *Reconciler) features() placement.Features {
 }
 
 // raiseFeatureVersion takes the next step towards a higher feature version. The upgrade has two phases:
-//  1. Once all members' running processes support a version, each member records it in its data directory. From then
-//     on, that member cannot be rolled back to a release without that version.
-//  2. Once all members have recorded the version, the leader of group 0 raises the cluster's version.
+//   - First, once all members' running processes support a version, each member records it in its data directory. From
+//     then on, that member cannot be rolled back to a release without that version.
+//   - Then, once all members have recorded the version, the leader of group 0 raises the cluster's version in the
+//     member list. The decides argument is true if this node is that leader.
 //
-// The last argument (decides) is true if this node leads group 0. A member without a report counts as supporting only
-// version 0.
+// A member without a report counts as supporting only version 0, so an unreachable member holds up the upgrade.
 func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List, reports map[string]placement.Report, decides bool) (progress bool) {
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })

@@ -8,9 +8,11 @@ import (
 	"ursula/control/placement"
 )
 
-// bootstrap writes the cluster's first member list. Only the leader of group 0 does this; on other nodes bootstrap does
-// nothing. That leader is certain to know the first list (k.First), because it must be an initial member: nodes that
-// join later have no vote yet.
+// bootstrap writes the cluster's first member list (k.First). Only the leader of group 0 does this; on other nodes
+// bootstrap does nothing.
+//
+// Only the initial members know that list. The leader is always one of them, because no other node can become a voter
+// before a member list exists.
 func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {

@@ -13,9 +13,9 @@ import (
 // reconcilePlacement computes the next placement, and stores it if it differs from the current one. A group's replica
 // set is changed only after the previous change is complete, that is, when the group's voters match the set.
 //
-// While members migrate between object stores, no replica set is changed. But a new group from a split still gets its
-// first replica set. Otherwise that group would block rollouts, which wait until every group's voters match the
-// placement.
+// While the members do not all use the same object store, as during a migration, no replica set is changed. But the
+// child of a split still gets its first replica set. Without one, the child would block rollouts, which wait until
+// every group's voters match the placement.
 func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {
@@ -52,7 +52,8 @@ func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placem
 // every member. So both of these must hold:
 //   - the member list calls for every group on every member, for example because the cluster is small or has no shared
 //     object store;
-//   - the current replica sets have already reached that goal, so dropping them moves no replica.
+//   - every replica set already contains all members, apart from those that are leaving or have no data directory id
+//     yet. Dropping the sets then adds no replica.
 func (r records) setsUnneeded() bool {
 	return r.placement.Groups != nil && !r.list.Spread() && r.placement.Everywhere(r.list.Settled())
 }
@@ -118,9 +119,9 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 // assigned returns a function that reports whether the member should have a replica of a group. The answer comes from
 // the placement's replica sets. Without replica sets, a member normally has every group.
 //
-// There is one exception. The member list may call for keeping each group on only some members (List.Spread), while no
-// replica sets are stored yet. The member is then assigned no group. Otherwise a joining member would open a replica of
-// every group instead of waiting for the placement.
+// The exception is a cluster that needs replica sets (List.Spread) but has not stored any yet, for example because it
+// has just grown. The member is then assigned no group until the sets are stored. Otherwise a joining member would open
+// a replica of every group, although it is to hold only some.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }
@@ -133,8 +134,8 @@ func (r records) assigned(id string) func(group uint32) bool {
 // released reports whether a member may delete its replica of a group. It may once the group's leader reports a
 // committed Raft configuration in which the member is neither voter nor learner.
 //
-// The result is always false if the placement has no replica sets (every member has every group). A leaving member then
-// keeps its replicas until it exits.
+// The result is always false if the placement has no replica sets (every member has every group). In such a cluster,
+// only a member that is leaving is removed from groups, and it simply keeps its replicas until it exits.
 func (r records) released(g placement.Group, id string) bool {
 	_, known := r.list.Find(id)
 	return known && r.placement.Groups != nil && g.LeaderReported && g.Settled && !slices.Contains(g.Voters, id) && !slices.Contains(g.Learners, id)

@@ -36,7 +36,8 @@ func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(st
 	}
 }
 
-// RolloutBlocked returns the result of placement.View.RolloutBlocked for this node, using the view of the last round.
+// RolloutBlocked returns the reason why a Kubernetes rolling update must pause at this node, or "" if it may continue.
+// It decides from the view of the last round (see placement.View.RolloutBlocked).
 func (k *Reconciler) RolloutBlocked() string { return k.lastView().RolloutBlocked(k.Self, k.Limits) }
 
 func (k *Reconciler) lastView() placement.View {

@@ -42,8 +42,8 @@ type Groups interface {
 	DropReplica(ctx context.Context, group uint32) error
 	// Slots returns this node's view of how the slots are divided among the groups. It does not block.
 	Slots() placement.Slots
-	// Split requests that half of a group's slots, or all, move to a new group. The group's leader performs the split
-	// later.
+	// Split requests that half of a group's slots move to a new group. If all is true, all its slots move, which is how
+	// group 0 gets rid of its streams. The group's leader performs the split later.
 	Split(ctx context.Context, group uint32, all bool) error
 	placement.Mover
 }

@@ -79,7 +79,8 @@ type suspect struct {
 func (a *Auditor) NotFound(key string) { a.suspect(cold.Damage{Key: key}) }
 
 // Conflict notifies the auditor that a conditional write of the given key failed with a conflict. If the key is that of
-// a group's root, the auditor will check that root. Other keys are ignored.
+// a group's root, the auditor will check that root, because the conflict may mean that it was deleted or overwritten.
+// Other keys are ignored.
 func (a *Auditor) Conflict(key string) {
 	if group, ok := manifest.ParseRootKey(key); ok {
 		a.mu.Lock()
@@ -123,8 +124,9 @@ func (a *Auditor) Roots() []uint32 {
 	return slices.Sorted(maps.Keys(a.roots))
 }
 
-// Run checks objects and roots that are suspected or known to be missing or damaged, and makes the spot checks. It
-// repeats this periodically until ctx is done.
+// Run performs the audit until ctx is done. Every second, it checks the objects that are suspected to be missing or
+// damaged. At the interval o.Every, it rechecks the confirmed losses, checks suspect roots, and spot-checks one of the
+// groups that this node leads.
 func (a *Auditor) Run(ctx context.Context, o Options) {
 	c := checker{Auditor: a, Options: o}
 	often, rarely := time.NewTicker(checkEvery), time.NewTicker(o.Every)
@@ -187,9 +189,9 @@ func (c *checker) checkSuspects(ctx context.Context) {
 // recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
 // needed.
 //
-// Checking an object that streams still reference costs requests to the store. To limit that cost, one call stops
-// checking such objects once it has found a fixed number of objects (the constant batch) to be still lost. It goes on
-// to check the objects that no stream references.
+// An object that a stream still references must be read from the store. To limit these requests, one call skips such
+// objects once it has found 16 objects (batch) to be still lost. It does not skip the other objects, because they may
+// be no longer needed, and can then be forgotten.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })
@@ -227,7 +229,9 @@ func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
 	return false, err
 }
 
-// needed reports whether an object is referenced by a stream, or by the root of a group that this node leads.
+// needed reports whether this node needs an object. It does in two cases:
+//   - a stream in one of the node's replicas has data in the object;
+//   - the node leads the object's group, and the object holds tables or metadata entries of that group's checkpoint.
 func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (bool, error) {
 	if key == id.Key() && c.Groups.Refers(id) {
 		return true, nil
@@ -262,11 +266,11 @@ func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) err
 	return err
 }
 
-// checkRoots looks for missing or damaged roots among the groups that this node leads. Each call checks one group as a
-// sample, taking the groups in turn. It also checks a limited number of suspect roots. A group's root is suspect if any
-// of these holds:
-//   - a write of the root had a conflict;
-//   - this process has not checkpointed the group yet;
+// checkRoots looks for missing or damaged roots among the groups that this node leads. Each call spot-checks one group,
+// taking the groups in turn. It also checks a limited number of suspect roots. A group's root is suspect if any of
+// these holds:
+//   - a conditional write of the root failed with a conflict;
+//   - this process has not checkpointed the group yet, so no successful write shows that the root is intact;
 //   - an earlier check found the root missing or damaged.
 func (c *checker) checkRoots(ctx context.Context) {
 	if c.Options.Roots == nil {
@@ -321,7 +325,7 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 }
 
 // readRoot is like manifest.ReadRoot, but returns manifest.ErrDamaged for every root that it can fetch but not decode.
-// That includes a root in an unknown format version.
+// That includes a root in an unknown format version, because this release could not restore the group from it either.
 func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	store := &answering{Conditional: c.Options.Roots}
 	root, err := manifest.ReadRoot(ctx, store, group)
@@ -331,8 +335,8 @@ func (c *checker) readRoot(ctx context.Context, group uint32) (*manifest.Root, e
 	return root, err
 }
 
-// answering wraps a store and records whether the last Read succeeded. If it did, readRoot knows that an error came
-// from decoding the root, and not from the store.
+// answering wraps a store and records whether the last Read succeeded. readRoot uses it to tell two failures apart: the
+// store did not return the root, or the store returned a root that cannot be decoded.
 type answering struct {
 	objstore.Conditional
 	answered bool

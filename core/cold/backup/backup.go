@@ -174,11 +174,11 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
-// Keeps reports whether a group has a note for the given backup, and that note is not marked as Gone. The read is
-// linearizable.
+// Keeps reports whether a group still needs its part of the given backup. It does if it has a note for the backup, and
+// that note is not marked as Gone. The read is linearizable.
 //
-// Use it to decide whether a backup part that was found in an object store is still needed. A group commits the note
-// before it writes its part. So if a part has no note, its backup has been deleted.
+// A group commits the note before it writes its part. So if the caller has found a part in an object store, a missing
+// note means that the backup was deleted. It cannot mean that the backup is still being created.
 func (m *Manager) Keeps(ctx context.Context, group uint32, id manifest.BackupID) (bool, error) {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+id.Name)
 	return slices.ContainsFunc(notes, func(n cold.BackupNote) bool { return n.BackupID == id && !n.Gone }), err

@@ -96,7 +96,8 @@ func (id ID) Key() string {
 }
 
 // PrivateKey returns the key to use if the object stores a group's metadata entries, for example
-// "private/g00001/000000000000002a.cold". Only nodes may read such objects.
+// "private/g00001/000000000000002a.cold". Metadata entries include secret keys, so only nodes may read such objects.
+// The separate prefix lets an operator deny other readers access to them.
 func (id ID) PrivateKey() string { return PrivatePrefix + id.Key() }
 
 // PrivatePrefix is the key prefix of the cold objects that store a group's metadata entries. See PrivateKey.

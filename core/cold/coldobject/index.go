@@ -48,8 +48,8 @@ func (x *Index) Memory() int { return x.memory }
 // Find returns the Entry of the named stream whose bytes include the byte at the given offset. This is not a stream
 // offset: as in a read plan, it counts bytes from the start of the object's uncompressed payload.
 //
-// The name and the offset suffice to identify the entry. Find does not compare incarnations, because a restore can
-// change a stream's incarnation after the object was written.
+// The name and the offset suffice to identify the entry. Find must not compare incarnations. A restore can give a
+// stream a new incarnation, while the objects that hold its bytes still record the old one.
 func (x *Index) Find(name stream.Name, offset uint64) (Entry, bool) {
 	first := sort.Search(len(x.entries), func(i int) bool { return x.entries[i].Name >= name })
 	for _, e := range x.entries[first:] {

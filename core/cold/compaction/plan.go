@@ -1,9 +1,9 @@
 // Package compaction decides which flushed ranges of a group's streams are copied into a new cold object.
 //
 // It merges small objects, and joins adjacent ranges of a stream. To avoid copying the same bytes often, it waits until
-// the new object or range would be much larger than the old ones, or would reach the target size. Each copy thus
-// multiplies the size, so a byte is copied only a logarithmic number of times. For example, if a hundred flushes have
-// written a stream, each byte is uploaded at most three times.
+// the new object or range would be much larger than the old ones, or would reach the target size. Each copy thus moves
+// a byte into a much larger object or range, so the byte is copied only a logarithmic number of times. For example,
+// take a stream that was flushed in a hundred parts: each of its bytes is uploaded at most three times.
 //
 // The package does not access the object store and keeps no state between plans, so any leader can continue where the
 // previous one stopped.
@@ -145,9 +145,9 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting chooses objects whose live bytes together fit into one new object. It chooses among the keys of its
-// second argument, for which Plan passes either the stale objects or the sparse ones. The first of them that has live
-// bytes is always chosen, even if it alone does not fit.
+// chooseFitting chooses objects whose live bytes together fit into one new object. The candidates are the keys of its
+// second argument: Plan passes either the stale objects or the sparse ones. If any candidate has live bytes, at least
+// one is chosen, even if it is too large to fit.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]bool {
 	chosen, bytes := map[uint64]bool{}, 0
 	for object := range stale {
@@ -165,8 +165,8 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 // times as many bytes as it copies.
 //
 // The bytes of the object's own index count as live too. Otherwise an object with a large index could look sparse right
-// after compaction, and be compacted again. The size of the flush command (usage.places) serves as an estimate of the
-// index's size, because both list the same ranges.
+// after compaction, and be compacted again. The index's exact size is not known here, so usage.places, the estimated
+// size of a list of the live ranges, stands in for it.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -293,9 +293,9 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 	return more
 }
 
-// join looks for sequences of adjacent runs that each have at most limit bytes, and merges each such sequence into one
-// run. It returns all runs, merged or not. To avoid copying the same bytes often, it merges a sequence only if the
-// result has at least growth*limit bytes.
+// join merges adjacent small runs, and returns all runs, merged or not. A run is small if it has at most limit bytes.
+// To avoid copying the same bytes often, join merges a sequence of small runs only if together they have at least 12
+// times (the constant growth) that many bytes.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i

@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long Admit waits for the Gate to open. The value matches the time for which a command waits if
-// its group has no leader.
+// admitTimeout is how long Admit waits for the Gate to open. A command waits equally long for a leader if its group has
+// none.
 const admitTimeout = 10 * time.Second
 
 // Gate decides whether a node may propose commands. It is unrelated to a bucket's creation fence, which other packages
@@ -97,8 +97,9 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 	return nil
 }
 
-// isBookkeeping reports whether a command changes only the cluster's internal data. That applies to flushes, and to
-// commands that set no metadata entries other than the cluster's identity and those below "cluster/".
+// isBookkeeping reports whether a command leaves everything that clients see unchanged. There are two kinds:
+//   - flushes, which only record where bytes are stored;
+//   - metadata commands that set only the cluster's identity, or keys that begin with "cluster/".
 //
 // Such commands must pass while the Gate is undecided, or the node could deadlock at startup. The Gate normally opens
 // only after the node has compared its state with the store and has claimed a root. Both steps may need to commit such

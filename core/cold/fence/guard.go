@@ -34,7 +34,7 @@ const (
 	// keeps running after a restore.
 	identityEvery   = 10 * time.Second
 	identityTimeout = 5 * time.Second
-	// identityRetry is the pause after a read that failed.
+	// identityRetry replaces identityEvery after a read of the identity has timed out or found the store unavailable.
 	identityRetry = 2 * time.Second
 	// leaderRetry is the pause before the store is verified again, if the last attempt failed because group 0 had no
 	// leader.
@@ -59,13 +59,15 @@ type Options struct {
 	Groups   Groups
 	Log      *slog.Logger
 
-	// Claimed is a callback that tells the node whether the object store is known to be this cluster's own. The Guard
-	// calls it in two cases while it verifies the store at startup:
+	// Claimed tells the node whether the object store is known to be this cluster's own. A node that starts with a new
+	// store waits for the first call. The Guard calls it in two cases while it verifies the store:
 	//   - With own=false, if the first attempt fails and will be retried. The store's owner is then still unknown.
 	//   - With own=true, when an attempt has shown that the store belongs to this cluster and has no changes that the
-	//     node lacks. If Claimed returns an error, that attempt fails.
+	//     node lacks. The node can then run its own checks of the store. If Claimed returns an error, the attempt
+	//     fails.
 	Claimed func(ctx context.Context, own bool) error
-	// Verified is called once, after the store has passed verification. From then on the node may write checkpoints.
+	// Verified is called once, after Claimed has returned nil for own=true. The store has then passed all checks, and
+	// the node may write checkpoints.
 	Verified func(manifest.Identity)
 	// Refuse marks the data directory as outdated, so that the node refuses to start from it again. It returns the
 	// error to show to the operator.
@@ -140,8 +142,8 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 // flusher has claimed that group's root, but no longer than answerTimeout.
 //
 // The wait matters if two nodes start at the same moment from copies of one data directory. Both pass the check at
-// startup, because the store has no changes that either lacks. But only one of them can claim the root, and the other
-// then stops. The wait keeps that node from accepting writes before it stops.
+// startup, because the store has no changes that either lacks. But only one of them can claim the root, and the loser
+// stops. Without the wait, the loser could first accept writes, which would then be lost.
 func (g *Guard) openOnceClaimed(ctx context.Context) {
 	if g.options.Groups.Leads(0) {
 		select {
@@ -236,10 +238,11 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 // GuardHeartbeat calls write, which writes the heartbeat. It keeps this node from overwriting the heartbeat of a
 // diverged copy of the cluster that uses the same store.
 //
-// Such a copy shows in the root of group 0: the root then covers commands that the group's lineage in this cluster
-// lacks. If GuardHeartbeat finds that, it stops the node. It checks the root at two points:
-//   - before the write, if this node has not yet claimed that root in the given term;
-//   - after the write, if the write failed with manifest.ErrFenced.
+// It detects such a copy by reading the root of group 0. If the root's writer had applied commands that this cluster
+// lacks, GuardHeartbeat stops the node. It reads the root at two points:
+//   - Before the write, unless this node has claimed that root in the given term. The claim makes the same check.
+//   - After a write that failed with manifest.ErrFenced, to learn whether the other writer is such a copy, or just a
+//     later leader of this cluster.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {
 	h := history{g.options.Groups, g.options.Store, id}
 	if g.claimedTerm.Load() != term {
@@ -283,8 +286,9 @@ func (g *Guard) Stop(reason error) {
 	})
 }
 
-// RootClaimed tells the guard that this node has claimed a group's root in the given term. The guard needs to know that
-// only for group 0, whose leader writes the heartbeat. It ignores other groups.
+// RootClaimed tells the Guard that this node has claimed a group's root in the given term. It ignores all groups but
+// group 0. The claim of that group's root ends the wait in openOnceClaimed, signals RootClaims, and lets GuardHeartbeat
+// skip its check before a write.
 func (g *Guard) RootClaimed(group uint32, term uint64) {
 	if group != 0 {
 		return

@@ -13,8 +13,9 @@ import (
 // rootsAtOnce limits how many roots a starting node reads concurrently.
 const rootsAtOnce = 32
 
-// history detects a disk rollback. It checks that the groups' lineages include every command that the roots and the
-// heartbeat in the object store show. It only reads, so a node that fails the check leaves the store unchanged.
+// history detects a disk rollback. The roots and the heartbeat in the object store record how far each group's log had
+// got. history checks that each group's lineage still includes the commands up to that point. It only reads, so a node
+// that fails the check leaves the store unchanged.
 //
 // It reads the store first, and only then asks for the lineages. Each lineage covers all commands that were committed
 // before the request, and the store shows only committed commands. So a replica that merely lags never fails the check.
@@ -67,8 +68,8 @@ func (h history) check(ctx context.Context, group uint32) error {
 	return h.compare(ctx, root, manifest.GroupStatus{})
 }
 
-// root returns a group's root without its state and tables. It returns nil if the root is missing, damaged, or from
-// another store or epoch.
+// root reads a group's root. It drops the State and Tables fields, which can be large and which the check does not use.
+// It returns nil if the root is missing, damaged, or from another store or epoch.
 func (h history) root(ctx context.Context, group uint32) (*manifest.Root, error) {
 	r, err := manifest.ReadRoot(ctx, h.roots, group)
 	if err != nil || r.Store != h.store.Store || r.Epoch != h.store.Epoch {
@@ -89,9 +90,9 @@ func ignoreUnreadable(err error) error {
 // compare checks that a group has lost no commands. The group's lineage must include all commands that the given root
 // and heartbeat status show.
 //
-// If the group has no quorum, its lineage is unavailable, and compare returns nil without checking. Otherwise one such
-// group would keep all groups on this node from using the store. Skipping the check is safe, because the group's next
-// leader makes the same comparison with the root when it claims that root.
+// If the group has no quorum, its lineage is unavailable, and compare returns nil without checking. An error here would
+// keep all other groups on this node from using the store. Skipping the check is safe, because the group's next leader
+// makes the same comparison with the root when it claims that root.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

@@ -14,8 +14,9 @@ import (
 // heartbeat can list them. A leader starts tracking at its first checkpoint. It records a deletion before it answers
 // the client.
 //
-// Endings also tracks live streams whose entry in the checkpoint would mislead readers. That happens, for example, when
-// a client trims a stream, or publishes a stream snapshot for a closed stream. The zero value is ready to use.
+// Endings also tracks live streams whose entry in the checkpoint would mislead readers. For example, after a trim the
+// entry still offers the trimmed bytes. After a client publishes a stream snapshot for a closed stream, the entry looks
+// final but lacks that snapshot. The zero value is ready to use.
 type Endings struct {
 	mu   sync.Mutex
 	root struct{ term, applied, newest uint64 } // the root in the object store; term is 0 if unknown
@@ -29,7 +30,7 @@ type Endings struct {
 	// store.
 	beforeCut          int    // number of leading elements of e.list that ended before the cut
 	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
-	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which clients may see only later
+	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which may yet become new streams
 	incompleteSinceCut bool   // e.list lacks some streams that ended since the cut
 }
 
@@ -41,10 +42,11 @@ type ended struct {
 	changed bool
 }
 
-// Applied records deleted and expired streams. Call it with the events that result from applying a log entry.
+// Applied adds the streams that a log entry has deleted or expired to the list for the heartbeat. Call it with the
+// events that result from applying that entry.
 //
-// The groups argument is the number of groups in the cluster. The heartbeat's size is limited, so with more groups,
-// each can record fewer streams.
+// The groups argument is the number of groups in the cluster. It limits the list's size, because all groups share one
+// heartbeat (see add).
 func (e *Endings) Applied(events []stream.Event, groups int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -96,9 +98,11 @@ func (e *Endings) BeginCut() {
 	e.beforeCut, e.newest, e.incompleteSinceCut = len(e.list), math.MaxUint64, false
 }
 
-// EndCut stops tracking the streams that the new checkpoint will not contain: the heartbeat need not report their
-// deletion or expiry. These are the streams whose incarnation is higher than any in the cut. Call EndCut after
-// BeginCut, once the state is frozen.
+// EndCut limits tracking to the streams that existed when the state was frozen. Call it after BeginCut, once the cut is
+// taken.
+//
+// A stream that is created later has a higher incarnation than any in the cut, and is in no checkpoint yet. Readers of
+// the object store cannot find it, so the heartbeat need not report its deletion or expiry.
 func (e *Endings) EndCut(cut *stream.Cut) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -122,8 +126,8 @@ func (e *Endings) Published(term, applied uint64) {
 	}
 }
 
-// Reset discards the list, and stops tracking until the next checkpoint. Call it when the node no longer leads the
-// group, or when the replica's state was replaced.
+// Reset forgets all recorded streams, and records no more until the next checkpoint begins. Call it when the node no
+// longer leads the group, or when the replica's state was replaced.
 func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -131,8 +135,9 @@ func (e *Endings) Reset() {
 	e.incompleteSinceCut = true // a checkpoint in progress does not make the list complete
 }
 
-// overflowed reports whether the list of ended streams is incomplete, for example because it grew too large for the
-// heartbeat. Only a new checkpoint can make the list complete again.
+// overflowed reports whether e.list lacks some of the streams that have ended since the last checkpoint. That happens,
+// for example, when add discards a list that is too large. The group then has no new status for the heartbeat until it
+// writes another checkpoint.
 func (e *Endings) overflowed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -1,9 +1,11 @@
 // Package heartbeat keeps the object store's heartbeat current.
 //
-// Some readers use only the object store, without asking a node. The heartbeat (manifest.Heartbeat) tells them how far
-// they can trust the latest checkpoints. For each group, it has the term of a leader that has just confirmed that it
-// still leads. It also lists the streams that were deleted or have expired since the group's checkpoint. The leader of
-// group 0 collects this from all leaders, and writes the heartbeat.
+// Some readers use only the object store, without asking a node. A checkpoint may be minutes old, so these readers need
+// to know what has changed since. The heartbeat (manifest.Heartbeat) tells them, for each group:
+//   - which root is current, according to a leader that has just confirmed that it still leads;
+//   - which streams were deleted or have expired since that root's checkpoint.
+//
+// The leader of group 0 collects this from all leaders, and writes the heartbeat.
 package heartbeat
 
 import (
@@ -49,7 +51,7 @@ type Group interface {
 type Fence interface {
 	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
 	RootClaims() <-chan struct{}
-	// GuardHeartbeat calls the given function if it is safe to write the heartbeat.
+	// GuardHeartbeat calls write, unless it finds that a duplicate of the cluster has written to the store.
 	GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) error
 }
 
@@ -85,9 +87,10 @@ func (r *Reporter) Serve(mux rpc.Mux) {
 	statusesCall.Handle(mux, func(ctx context.Context, _ string, _ rpc.None) (Statuses, error) { return r.Statuses(ctx), nil })
 }
 
-// Run writes the heartbeat at regular intervals while this node leads group 0. It returns when ctx is done. It also
-// writes as soon as this node has claimed the root of group 0. If it waited for the next interval, a leader that lasts
-// only briefly might never write a heartbeat.
+// Run writes the heartbeat at regular intervals while this node leads group 0. It returns when ctx is done.
+//
+// Run also writes one as soon as this node has claimed the root of group 0, which a new leader does. Otherwise a
+// leadership that is shorter than the interval might produce no heartbeat.
 func (r *Reporter) Run(ctx context.Context, id manifest.Identity) {
 	w := manifest.NewHeartbeatWriter(r.Store, id)
 	next := time.NewTicker(r.Every)

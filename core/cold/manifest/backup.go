@@ -58,8 +58,8 @@ func WriteBackup(ctx context.Context, b objstore.Store, id BackupID, part *Backu
 }
 
 // AdvanceBackup is like WriteBackup, but fails with objstore.ErrConflict if a later leader has already written the
-// group's part. It detects that by comparing the parts' To fields, which bound the object numbers that they need.
-// Object numbers only grow, so a stored part with a higher To is from a later leader.
+// group's part. A part's To field is the highest object number that the part may need, and object numbers only grow. So
+// if the stored part has a higher To than the given one, it is from a later leader.
 //
 // Replacing that part would be unsafe. The given part has an older root, and objects that only the older root needs may
 // already be deleted.
@@ -131,8 +131,10 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 	return parts, nil
 }
 
-// Backups lists the backups for which at least minParts groups have written their part, sorted by name and time. A
-// listed backup may still be incomplete: Backups does not check that those groups together own all slots.
+// Backups lists the backups for which at least minParts groups have written their part, sorted by name and time.
+//
+// A backup is complete only if the groups that have written a part together own all slots. Backups merely counts the
+// parts, so a listed backup may be incomplete.
 func Backups(ctx context.Context, b objstore.Store, minParts int) (found []BackupID, err error) {
 	parts := make(map[BackupID]int)
 	for object, err := range b.List(ctx, BackupsPrefix) {

@@ -14,7 +14,8 @@ import (
 
 const heartbeatKey = "heartbeat.json"
 
-// HeartbeatEvery is the usual time between two heartbeats. Writers and readers must agree on it.
+// HeartbeatEvery is the usual time between two heartbeats. Writers and readers must agree on it. Readers use it to
+// decide when to fetch a new heartbeat, and a restore uses it to decide that the cluster has stopped.
 const HeartbeatEvery = 10 * time.Second
 
 // MaxHeartbeat bounds an encoded heartbeat, in bytes.
@@ -42,8 +43,8 @@ type GroupStatus struct {
 	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
 
 	// Confirmed is the log index up to which the leader had applied commands when it reported this status. A starting
-	// node uses it to detect a disk rollback: if the group's log ends before this index, commands were lost. A
-	// comparison with the root would miss the loss of commands that are newer than the last checkpoint.
+	// node uses it to detect a disk rollback: if the log that the group has now ends before this index, commands were
+	// lost. The root alone cannot reveal the loss of commands that are newer than the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
 
@@ -51,12 +52,15 @@ type GroupStatus struct {
 // that is, it was deleted or has expired. The other reason is that a live stream's entry is outdated; see the Again
 // field.
 //
-// The ID field is the newest incarnation of the name that has ended. A recreated stream always gets a higher
-// incarnation. So if a reader finds the name in a checkpoint with an incarnation of at most ID, that stream has ended.
-// This holds for any checkpoint of the same store epoch, whether it is older or newer than the heartbeat.
+// If the stream has ended (see Deleted), ID is the newest incarnation of the name that has ended. A recreated stream
+// always gets a higher incarnation. So if a reader finds the name in a checkpoint with an incarnation of at most ID,
+// that stream has ended. This holds for any checkpoint of the same store epoch, whether it is older or newer than the
+// heartbeat.
+//
+// If only the entry is outdated, ID is the incarnation of the live stream.
 type Ended struct {
 	Name  string `json:"name"`
-	ID    uint64 `json:"id"`              // the newest incarnation that has ended
+	ID    uint64 `json:"id"`              // an incarnation; see above
 	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
 	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
@@ -66,8 +70,8 @@ type Ended struct {
 	Replaced bool `json:"replaced,omitempty"`
 }
 
-// Deleted reports whether the incarnation is known to be deleted or expired. That is not so for every Ended: the
-// heartbeat also lists live streams that were trimmed, or got a stream snapshot, after the checkpoint.
+// Deleted reports whether the incarnation is known to be deleted or expired. It returns false for a live stream that is
+// listed only because its entry in the checkpoint is outdated, for example after a trim or a new stream snapshot.
 func (e Ended) Deleted() bool { return !e.Again || e.Replaced }
 
 // ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps objstore.ErrNotFound if
@@ -111,8 +115,11 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 }
 
 // Write replaces the heartbeat. The caller must lead group 0 in the given term. The groups argument has each group's
-// status, indexed by group number. The groups' leaders must have confirmed these statuses after askedAt. If a group's
-// status is zero or missing, Write repeats the group's previous status with a higher Age.
+// status, indexed by group number. If a group's status is zero or missing, Write repeats the group's previous status
+// with a higher Age.
+//
+// askedAt is the time at which the caller began to ask the leaders for these statuses. Write computes their Age from
+// it, so no leader may have confirmed its status before that time.
 //
 // The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store,
 // Write can be retried.

@@ -24,13 +24,16 @@ type Identity struct {
 	Groups int    `json:"groups"`
 	Slots  int    `json:"slots"`
 
-	// Incarnation is a lower bound for incarnation numbers: no stream that is created in this store epoch gets a lower
-	// one. Only a restore sets the field, so it is 0 in a store that was never restored.
+	// Incarnation is a lower bound for the incarnation numbers of streams that are created in this store epoch. A
+	// restore sets it above the numbers that the old cluster has used, so that new streams do not reuse them. It is 0
+	// in a store that was never restored.
 	Incarnation uint64 `json:"incarnation,omitempty"`
-	// Parent is the store that this one was restored or recovered from, if any.
+	// Parent is set if this store's streams were restored or recovered from another store. It is the ID (the Store
+	// field) of that other store.
 	Parent string `json:"parent,omitempty"`
-	// Compress decides whether nodes that run with --cold-compress auto compress cold objects. It is true unless
-	// release 0.2 created the identity. That release cannot read compressed objects.
+	// Compress must be true for nodes that run with --cold-compress auto to compress the objects in this store. It is
+	// false only if release 0.2 created the identity. Readers of that release may then still use the store, and they
+	// cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
 	// Copy is true for a store that only holds backups copied from another store. A cluster may be restored from such a
 	// store, but must not otherwise use it. That includes the cluster that wrote the backups: its state may no longer
@@ -95,8 +98,8 @@ func fencedByRestore(key string, has, want uint64) error {
 }
 
 // CheckOwner checks that an object store still belongs to the cluster that claimed it with the given identity. The
-// error wraps ErrFenced if a restore or a recovery has raised the store's epoch since. It wraps ErrForeign if the store
-// now has another cluster's identity.
+// error wraps ErrFenced if the store now has a higher epoch, because a new cluster was restored or recovered from it.
+// It wraps ErrForeign if the store now has another cluster's identity.
 func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error {
 	present, err := ReadIdentity(ctx, b)
 	if err != nil || present.Store == own.Store && present.Epoch <= own.Epoch {
@@ -109,8 +112,8 @@ func CheckOwner(ctx context.Context, b objstore.Conditional, own Identity) error
 // identity usually has the next epoch. The error wraps objstore.ErrConflict if the store does not have the old identity
 // any more.
 //
-// Succeed does not fence the old cluster's leaders. Each of them can still write its group's root, until the restored
-// cluster has claimed that root.
+// Succeed does not fence the old cluster's leaders: each of them can still write its group's root. To fence them, the
+// caller must then claim every root (see Writer.Claim).
 func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) error {
 	present, version, err := readIdentity(ctx, b)
 	if err != nil {
@@ -149,7 +152,8 @@ func (id *Identity) ShareOf(group uint32, recorded *slot.Share) slot.Share {
 }
 
 // Owner returns the group that owns a slot according to the heartbeat. It considers only the groups for which the
-// heartbeat has a status. ok is false if none of those has the slot.
+// heartbeat has a status. If a split's parent and child both list the slot, the child owns it. ok is false if no group
+// lists the slot.
 func (h *Heartbeat) Owner(id *Identity, slot uint32) (group uint32, ok bool) {
 	for i, g := range slices.Backward(h.Groups) {
 		if g.Term != 0 && id.ShareOf(uint32(i), g.Share).Has(slot) {

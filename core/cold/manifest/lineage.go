@@ -15,8 +15,8 @@ type Span struct {
 	First uint64 `json:"first"` // index of the command that recorded the span
 	Last  uint64 `json:"last"`  // index of the span's last command
 	// Pinned keeps the span in the lineage when Extend drops old spans. CheckRoot accepts a root only if the lineage
-	// has the span of the leader that wrote it. So a span stays pinned while its leader may be the last writer of the
-	// group's root, in the current object store or in one that the cluster used earlier.
+	// has the span of the leader that wrote it. So a span stays pinned as long as a root by its leader may still be
+	// stored. That root can be in the current object store, or in one that the cluster used earlier and may return to.
 	Pinned bool `json:"pinned,omitempty"`
 }
 
@@ -25,15 +25,16 @@ type Span struct {
 // state's last command. Methods never modify their receiver.
 type Lineage []Span
 
-// Limits of a lineage, in spans.
+// These constants limit which spans Extend keeps: the newest maxRecentSpans spans, and the newest maxPinnedSpans of the
+// pinned ones.
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
 	// afterPinned is how many of the spans that follow each pinned span Extend keeps as well.
 	//
-	// The lineage must keep the span of the leader that last claimed the root. But a leader may stop after it has
-	// claimed the root and before it has pinned its span. That span then closely follows the pinned span of an earlier
-	// leader, so keeping the next few spans preserves it.
+	// The lineage must keep the span of the leader that last claimed the root. Normally that span is pinned. But
+	// pinning is a separate step after the claim, and the leader may crash in between. Its unpinned span is then one of
+	// the first after an earlier leader's pinned span, so keeping these preserves it.
 	afterPinned = 3
 )
 
@@ -63,7 +64,9 @@ func (l Lineage) Head() Span {
 	return l[len(l)-1]
 }
 
-// Extend returns the lineage with the span of a new leadership appended. It drops old spans to stay within the limits.
+// Extend returns the lineage with the span of a new leadership appended. It drops old spans to bound the lineage's
+// size. It keeps the recent spans and the pinned ones, up to maxRecentSpans and maxPinnedSpans. It also keeps the very
+// first span, and the afterPinned spans that follow the first span or a kept pinned one.
 func (l Lineage) Extend(next Span) Lineage {
 	keep, pinned := make([]bool, len(l)+afterPinned), 0
 	for i, s := range slices.Backward(l) {
@@ -85,9 +88,10 @@ func (l Lineage) Extend(next Span) Lineage {
 	return append(kept, next)
 }
 
-// Pin returns a copy of l that records who last wrote the group's root, so that Extend keeps that leader's span (see
-// Span.Pinned). Call it after the leader of the given term has claimed the root. Pin pins this leader's span. It unpins
-// the span of the leader that wrote the previous root; replacedID is the ID of that span.
+// Pin updates which spans are pinned (see Span.Pinned), and returns the result as a copy of l. Call it after the leader
+// of the given term has claimed the group's root. It makes two changes:
+//   - It pins the span of that term, whose leader is now the root's last writer.
+//   - It unpins the span with the ID replacedID, whose leader wrote the root that the claim has overwritten.
 //
 // Other pinned spans stay pinned. Their leaders may have written the group's root in an object store that the cluster
 // used earlier. If the cluster switches back to that store, CheckRoot needs the span to accept the root there.
@@ -108,9 +112,9 @@ func (l Lineage) includes(other Lineage) bool {
 // includesUnrecorded reports whether l includes all commands of the checkpoint in r. It is for a root that has no
 // lineage, because the leader that wrote it ran an older release.
 //
-// Such a leader does not add a span to the group's lineage, so its commands count as part of the previous leader's
-// span. includesUnrecorded therefore finds the last span whose term is lower than the root's, and checks that this span
-// reaches the root's log index.
+// Such a leader does not add a span to the group's lineage, so its commands extend the span of the leader before it.
+// That is the last span whose term is lower than the root's. includesUnrecorded checks that this span reaches the
+// root's log index.
 func (l Lineage) includesUnrecorded(r *Root) bool {
 	for _, s := range slices.Backward(l) {
 		if s.ID == "" || s.Term < r.Term {
@@ -133,9 +137,9 @@ func (l Lineage) CheckRoot(r *Root) error {
 		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
-// CheckConfirmed checks that l includes all commands that the heartbeat reports for a group. The arguments term and
-// index come from the heartbeat: the leader of that term had applied the log up to that index. If l has a span for that
-// term, and the span ends at a lower index, commands were lost. The error then wraps ErrBehind.
+// CheckConfirmed checks that l reaches the log index that the heartbeat reports for a group (GroupStatus.Confirmed).
+// The leader of the given term had applied the log up to that index. So if l has a span for that term which ends at a
+// lower index, commands were lost, and the error wraps ErrBehind.
 //
 // Call it only after CheckRoot has passed, which shows that l has not diverged from the object store. CheckConfirmed
 // cannot detect a divergence: it finds the span by its term, and two diverged copies of a cluster can use the same
@@ -168,8 +172,9 @@ func (r Relation) String() string {
 
 // Compare returns the relation between two states of one group, which must belong to the same store and epoch. There
 // are three special cases:
-//   - Compare ignores spans without real changes at the end of a lineage (see withoutIdleSpans). An outdated node adds
-//     such a span if it starts, becomes leader, and is then stopped. That must not make its state count as diverged.
+//   - Compare ignores the last leaderships of a lineage if they committed nothing but their own span (see
+//     withoutIdleSpans). A node with an outdated disk adds such a span if it becomes leader before it detects the
+//     problem and stops. Its state must still count as an ancestor, and not as diverged.
 //   - States that are more than 64 leaderships apart may be reported as Diverged, because a lineage drops old spans.
 //   - States without recorded leaderships are compared by log index.
 func Compare(a, b Lineage) Relation {
@@ -177,9 +182,8 @@ func Compare(a, b Lineage) Relation {
 	return relation(b.includes(a), a.includes(b))
 }
 
-// CompareRoot is like Compare, but its first state is the checkpoint in r. A root has no checkpoint until the group
-// writes its first one in that store epoch. Such a root counts as the empty state, which is an ancestor of all other
-// states.
+// CompareRoot is like Compare, but the first of the two states is the checkpoint in r. If the group has written no
+// checkpoint in the root's store epoch yet, r counts as the empty state, which is an ancestor of all other states.
 func CompareRoot(r *Root, l Lineage) Relation {
 	if r.Applied == 0 {
 		return Compare(nil, l)
@@ -204,8 +208,8 @@ func relation(older, newer bool) Relation {
 	return Diverged
 }
 
-// withoutIdleSpans returns l without the idle leaderships at its end. Each leader first commits a command that adds its
-// span to the lineage. A leadership is idle if it committed nothing else.
+// withoutIdleSpans returns l without the idle spans at its end. A new leader's first command adds its span to the
+// lineage. The span is idle if it has no other command, so that its leader has changed nothing else.
 func (l Lineage) withoutIdleSpans() Lineage {
 	if len(l) == 0 {
 		return l.At(0)

@@ -87,8 +87,9 @@ var ErrOverlap = errors.New("one store is in the directory private/ of another, 
 
 // CheckOverlap returns ErrOverlap if a second store was created in this store's subdirectory private/.
 //
-// This store uses private/ for its objects with metadata entries. Below that prefix, their keys look like those of
-// ordinary cold objects. So a key there could belong to either store, and IsStoreKey could not tell which.
+// This store keeps its metadata entries in objects such as private/g00001/000000000000002a.cold. A second store in
+// private/ would give its ordinary cold objects keys of exactly that form. IsStoreKey could not tell which store such a
+// key belongs to.
 func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	for _, err := range b.List(ctx, coldobject.PrivatePrefix+IdentityKey) {
 		if err != nil {

@@ -39,11 +39,13 @@ type Root struct {
 	// and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Stopped is true if a leader wrote this root during a clean shutdown, and knew of no newer leader. The group's
-	// next leader clears the field when it claims the root.
+	// next leader clears the field when it claims the root. If all roots have it, a restore knows that the cluster has
+	// stopped, and need not watch the heartbeat to find out.
 	Stopped bool `json:"stopped,omitempty"`
-	// Earlier holds the epoch, term, log index and lineage of a checkpoint from before a restore. A restore claims the
-	// root for a new store epoch. That overwrites those four fields, although the root's tables are still those of the
-	// old checkpoint. Earlier is set from then until the group writes its next checkpoint.
+	// Earlier is set from the time that a restore claims the root until the group writes its next checkpoint. During
+	// that time the root's tables still hold the old cluster's checkpoint, but the claim has overwritten Epoch, Term,
+	// Applied and Lineage. Earlier keeps their old values, so that the checkpoint can still be compared with the old
+	// cluster's data directories.
 	Earlier *Checkpoint `json:"earlier,omitempty"`
 }
 
@@ -156,8 +158,8 @@ func (w *Writer) WithLineage(current func() Lineage) *Writer {
 // Replaced identifies the leader that wrote the previous root, which Claim has overwritten. It returns the ID of that
 // leader's span in the lineage, or "" if the previous root had no lineage.
 //
-// The span was pinned so that Lineage.CheckRoot would accept the previous root. That is no longer needed, so the caller
-// passes the ID to Lineage.Pin, which unpins the span.
+// Pass the ID to Lineage.Pin, which unpins that span. The lineage needed the span only to check the previous root (see
+// Span.Pinned).
 func (w *Writer) Replaced() string { return w.replaced }
 
 // Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.

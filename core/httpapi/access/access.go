@@ -30,7 +30,7 @@ import (
 // Operation is the action that a client wants to perform on a name.
 type Operation string
 
-// The operations. Each comment says what the name passed to Policy.Allow refers to.
+// The operations. For each one, the comment says what kind of name the caller passes to Policy.Allow with it.
 const (
 	Read    Operation = "read"    // a stream, also as a fork's source or linked to a subscription
 	ReadAll Operation = "readall" // a subscription's pattern, or a listing's prefix followed by "**": all streams that it matches, now and later
@@ -194,10 +194,12 @@ var (
 	// as for a missing stream.
 	ErrHidden = errors.New("hidden")
 
-	// ErrUnauthenticated is status 401. Policies return an *Unauthenticated.
+	// ErrUnauthenticated results in status 401. A policy does not return it directly, but returns an *Unauthenticated,
+	// which matches it in errors.Is.
 	ErrUnauthenticated = errors.New("not authenticated")
 
-	// ErrThrottled is status 429. Policies return a *Throttled.
+	// ErrThrottled results in status 429. A policy does not return it directly, but returns a *Throttled, which matches
+	// it in errors.Is.
 	ErrThrottled = errors.New("too many requests of this client")
 )
 

@@ -17,7 +17,8 @@ const (
 	closed int64 = -1
 )
 
-// Conn is a TCP connection. It counts against the limit until it is closed.
+// Conn is a TCP connection that a Listener has accepted. Until it is closed, it counts against the listener's limit on
+// open connections (Options.Max).
 type Conn struct {
 	*net.TCPConn
 	listener  *Listener
@@ -59,8 +60,8 @@ func (c *Conn) MarkActive() bool {
 	}
 }
 
-// CloseIdle closes the connection if it is idle, and reports whether it was. A connection with an unread request does
-// not count as idle.
+// CloseIdle closes the connection if it is idle, and reports whether it closed it. A connection does not count as idle
+// if a request has arrived in its socket, even if the server has not read that request yet.
 func (c *Conn) CloseIdle() bool {
 	state := c.state.Load()
 	if state <= 0 || !c.lingering.Load() && c.hasUnread() || !c.state.CompareAndSwap(state, closed) {
@@ -125,7 +126,8 @@ func Context(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, contextKey{}, Of(conn))
 }
 
-// From returns the connection of a request's context, or nil.
+// From takes a request's context, and returns the connection on which the request arrived. It returns nil unless the
+// function Context has stored a *Conn in ctx.
 func From(ctx context.Context) *Conn {
 	c, _ := ctx.Value(contextKey{}).(*Conn)
 	return c
@@ -177,9 +179,9 @@ func (c *Conn) Client() string {
 // another.
 const displacedWait = time.Second
 
-// displace closes a connection to make room for another one, even if a request is in progress. It closes the reading
-// side first, so to the HTTP server it looks as if the client had left. It closes the whole connection after
-// displacedWait.
+// displace closes a connection to make room for another one, even if a request is in progress. It first closes only the
+// reading side. The HTTP server then acts as if the client had left and ends the request, but it can still finish the
+// response. After displacedWait, displace closes the whole connection.
 func (c *Conn) displace() {
 	c.displaced.Store(true)
 	_ = c.CloseRead()

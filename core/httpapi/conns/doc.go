@@ -12,7 +12,8 @@
 //   - Or it replaces a connection of a client that has many, and that connection is closed.
 //   - If neither is possible, the request is refused.
 //
-// Under this policy, a connection with an unknown client is closed only if there is no room for another spare one.
+// Under this policy, the listener evicts an idle connection whose client is still unknown in only two cases: a new
+// connection arrives while MaxRefused spare ones are already open, or accepting a connection fails.
 //
 // The kernel buffers up to maxUnsent bytes for a client that does not read.
 //

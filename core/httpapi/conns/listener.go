@@ -90,7 +90,7 @@ func (l *Listener) recover(err error, pause time.Duration) {
 	}
 }
 
-// Close stops accepting. Connections stay open.
+// Close stops accepting connections. Those that were already accepted stay open.
 func (l *Listener) Close() error {
 	l.closing.Do(func() { close(l.closed) })
 	return l.Listener.Close()
@@ -196,8 +196,8 @@ func (l *Listener) evict() bool {
 }
 
 // longestIdle examines up to searchLimit connections, and returns the one that has been idle for longest. It returns
-// nil if none may be evicted. Each call continues where the last one ended, so that all connections are examined
-// eventually.
+// nil if all that it examined are active, or are protected by Options.KeepUsed. Each call continues where the last one
+// ended, so that all connections are examined eventually.
 func (l *Listener) longestIdle() (found *Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -50,9 +50,10 @@ func (l *Listener) takeSample() *sample {
 // expendable returns the idle connections that may be closed, in the order in which to close them. Any connection
 // qualifies once it has been idle for 10 s (the constant usedBonus).
 //
-// A connection qualifies sooner, after s.keepUsed, if its client has many connections. That means both of these:
-//   - the client's number of connections is greater than floor;
-//   - it is also at least half of the highest number that any client has.
+// If a client has many connections, they qualify sooner: once they have been idle for Options.KeepUsed. A client has
+// many if both of these hold within the sample:
+//   - it has more connections than the argument floor;
+//   - it has at least half as many as the client with the most.
 func (s *sample) expendable(floor int) (order []*Conn) {
 	_, largest := s.clients.Largest()
 	var found []idleConn
@@ -94,10 +95,11 @@ func (s *sample) ofLargestUser(other string) *Conn {
 // (s.unidentified). The order is:
 //   - waiting connections that were refused, or that the listener is already closing;
 //   - the idle connections of known clients that s.expendable selects;
-//   - the remaining waiting connections. Those of the remote address that has the most come first, oldest first.
+//   - the remaining waiting connections. Those from the remote address with the most come first, oldest first.
 //
-// In the second group, a recently used connection is included only if its client has more connections than there are in
-// the third group. So a flood of new connections mostly evicts its own, and takes only idle ones from other clients.
+// A known client loses a recently used connection only if its connections outnumber the remaining waiting ones. So
+// during a flood of new connections, the listener mostly closes connections of the flood. Other clients lose only idle
+// ones.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

@@ -6,7 +6,8 @@ import "slices"
 // which is unknown until the first request. Until then a connection above the limit is called spare, and is kept in
 // l.spares.
 //
-// admitSpare closes another connection only if l.spares is full, or if the limit was lowered.
+// admitSpare closes other connections in only two cases: l.spares has no free place for c, or Options.Max now returns
+// less than the number of connections in l.conns.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {

@@ -1,5 +1,6 @@
-// Package control serves the paths below "{root}/__ds/": subscriptions, their leases and
-// callbacks, and the public keys of webhook signatures (PROTOCOL.md 6 and 7).
+// Package control serves the subscription API below /v1/stream/__ds/ (PROTOCOL.md 6 and 7). Through it, clients manage
+// subscriptions, workers claim and acknowledge wakes, and webhook receivers get the public keys that verify webhook
+// signatures.
 //
 // The package defines the JSON forms of requests and responses, and maps errors to HTTP statuses and error codes. Every
 // error response is a problem document with an additional JSON field, "error": {"code", "message", ...}. Storing
@@ -145,9 +146,9 @@ func (h *handler) wrap(serve func(*handler, http.ResponseWriter, *http.Request) 
 	})
 }
 
-// base returns the absolute URL of Root, from which the URLs of callbacks and of jwks.json are built. Webhook receivers
-// send their tokens to these URLs and trust the keys found there, so a client must not be able to choose the host. base
-// therefore ignores a client's Host and X-Forwarded headers.
+// base returns the absolute URL of Root, from which the URLs of callbacks and of jwks.json are built. A webhook
+// receiver sends its wake's token to the callback URL, and trusts the keys in jwks.json. A client that could choose the
+// host could thus steal tokens or supply its own keys. So base ignores a client's Host and X-Forwarded headers.
 func (h *handler) base(r *http.Request) string {
 	if h.options.PublicURL != "" {
 		return strings.TrimSuffix(h.options.PublicURL, "/") + Root

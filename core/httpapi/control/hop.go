@@ -14,7 +14,8 @@ import (
 
 // Hop forwards requests about a subscription to the node that leads the subscription's group. That node holds the
 // subscription's timers and pending deliveries. Such requests are few and small, so they are proxied as plain HTTP over
-// a node-to-node connection. The receiving node never forwards them again.
+// a node-to-node connection. The receiving node serves them itself, and never forwards them again, so they cannot loop
+// between nodes.
 type Hop struct {
 	leader func(home string) (node string, here bool)
 	proxy  *httputil.ReverseProxy
@@ -23,8 +24,8 @@ type Hop struct {
 type driverKey struct{}
 
 // NewHop returns a Hop that uses three functions:
-//   - leader takes a subscription's routing key (the result of subscription.Home). It returns the node that leads the
-//     subscription's group, and whether that is this node;
+//   - leader takes the result of subscription.Home, the string whose hash selects a subscription's group. It returns
+//     the node that leads this group, and whether that is this node;
 //   - open connects to another node;
 //   - inject writes a request's trace context into headers.
 func NewHop(leader func(home string) (node string, here bool),

@@ -13,9 +13,9 @@ import (
 	"ursula/core/subscription"
 )
 
-// Limits on the body of a callback, ack or release request from a subscription's worker. This package calls such a body
-// a report. Its token is verified only after it is decoded, so anybody can make the server decode one. These limits
-// bound the memory that the decoding needs.
+// Limits on the body of a callback, ack or release request from a subscription's worker. The worker's token is verified
+// only after the body has been decoded, so anybody can make the server decode such a body. These limits bound the
+// memory that the decoding needs.
 const (
 	maxAcks     = 20_000                  // twice the most streams that one wake lists
 	maxAckBytes = 2 * stream.MaxNameBytes // of an ack's decoded path and offset

@@ -11,8 +11,8 @@ import (
 // flushAt is the number of buffered bytes at which SSE events are sent without waiting for more.
 const flushAt = 16 << 10
 
-// conn buffers the SSE events for one client, and sends them in batches. When the connection has to end, conn cancels
-// the context that Server.open returned. It is not safe for concurrent use.
+// conn buffers the SSE events for one client, and sends them in batches. It does not close the network connection
+// itself. To end the response, it cancels the context that Server.open returned. It is not safe for concurrent use.
 type conn struct {
 	*Client
 	server *Server
@@ -25,8 +25,9 @@ type conn struct {
 	broken bool
 }
 
-// open prepares to send SSE events to a client. It returns the conn that buffers the events, and a context that is
-// canceled when the connection must end. The caller must call conn.close.
+// open prepares to send SSE events to a client. It returns a context and the conn that buffers the events. The context
+// is canceled when a send fails, when the request is no longer allowed, or when Client.Lifetime has passed. The caller
+// must call conn.close.
 func (s *Server) open(ctx context.Context, client *Client) (context.Context, *conn) {
 	c := &conn{Client: client, server: s, tick: time.NewTicker(max(s.options.Heartbeat/2, time.Millisecond))}
 	ctx, c.end = context.WithCancel(ctx)
@@ -34,8 +35,8 @@ func (s *Server) open(ctx context.Context, client *Client) (context.Context, *co
 	return ctx, c
 }
 
-// close cancels the connection's context and stops its timers. It also sends a final SSE field that makes an
-// EventSource reconnect soon.
+// close cancels the connection's context and stops its timers. It then sends the buffered events, followed by an SSE
+// "retry" field that makes an EventSource reconnect after only 100 ms.
 func (c *conn) close() {
 	c.end()
 	c.tick.Stop()
@@ -46,7 +47,8 @@ func (c *conn) close() {
 	c.flush()
 }
 
-// beginLifetime starts the timer that ends the connection after Client.Lifetime, unless it is already running.
+// beginLifetime starts the timer that ends the connection after Client.Lifetime. Call it once the client has got a
+// first event for every stream. Later calls do nothing.
 func (c *conn) beginLifetime() {
 	if c.expiry == nil {
 		c.expiry = time.AfterFunc(c.Lifetime, c.end)
@@ -87,7 +89,7 @@ func (c *conn) finish(out []byte) {
 	}
 }
 
-// event adds an event whose data is a JSON document.
+// event buffers an SSE event of the given type, whose data is the JSON encoding of document.
 func (c *conn) event(event string, document any) { c.finish(appendJSON(c.begin(event, 0), document)) }
 
 // flush sends the waiting events.

@@ -28,7 +28,7 @@ const (
 	done                 // the stream is closed or has failed
 )
 
-// cursor is a client's position in one stream of its list.
+// cursor holds a List's state for one stream: how far the client has got, and what the List is doing with the stream.
 type cursor struct {
 	Start           // where the next read begins; the inbox reads Start.Name concurrently
 	id       uint64 // Info.ID; 0 before the first read
@@ -54,8 +54,11 @@ func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
 
-// isContiguous reports whether the data of the change e can be sent to the client as it is, without a read. The change
-// must carry all its data and begin at the client's offset, and no read of the stream may be queued or running.
+// isContiguous reports whether the data of the change e can be sent to the client as it is, without a read. That needs
+// three things:
+//   - e includes the appended bytes. Some changes report only their range.
+//   - Those bytes begin at the client's offset.
+//   - No read of the stream is queued or running.
 func (c *cursor) isContiguous(e *stream.Event) bool {
 	return c.phase == idle && e.ID == c.present && e.From == c.From.Position && !e.Gone && uint64(len(e.Data)) == e.To-e.From
 }

@@ -1,9 +1,10 @@
 // Package follow sends many streams to one SSE client: the bytes of a list of streams (List), or the states of all
 // streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
-// A request of either kind registers its streams or its prefix with the change feed. It waits until the nodes have the
-// registration, and only then starts to read. So it misses no change: either a read sees the change, or the feed
-// reports it. If the feed reports a gap instead, the request reads everything again.
+// A request of either kind registers its streams or its prefix with the change feed. The feed passes the registration
+// on to the nodes, which then report those changes. The request starts to read only after all reachable nodes have the
+// registration. So it misses no change: either a read sees the change, or the feed reports it. If the feed reports a
+// gap instead, the request reads everything again.
 //
 // Invariants:
 //   - a List sends the bytes of each stream once and in order. It uses the data of a change only if that begins at
@@ -39,7 +40,8 @@ type Lister interface {
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
-// Problem describes an error as a GET of the stream would report it.
+// Problem tells the client why one stream cannot be read. It has the status, code and detail with which a plain GET of
+// that stream would fail.
 type Problem struct {
 	Status    int    `json:"status"`
 	Code      string `json:"code"`
@@ -58,14 +60,16 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on a connection
 }
 
-// Client holds the callbacks through which one request sends events, reserves memory and checks permissions. Load and
-// Holder must be safe for concurrent use. The other functions are called by one goroutine at a time.
+// Client connects one request to the HTTP layer; each request has its own. It holds the callbacks through which the
+// request sends events, reserves memory and checks permissions. Load and Holder must be safe for concurrent use. The
+// other functions are called by one goroutine at a time.
 type Client struct {
 	// Name identifies the client that is charged for the request.
 	Name string
 	// Holder.Evict ends the request. It is called, for example, when another client needs the request's memory.
 	Holder fair.Holder
-	// Shrink is called with the new size of the list whenever a stream is dropped from it.
+	// Shrink is called with the new size of a List whenever the List stops following a stream. The request can then
+	// count for less against the limits on followed streams.
 	Shrink func(Size)
 	// Send writes one or more complete SSE events to the client. It fails if the client has disconnected or has stopped
 	// reading.
@@ -80,8 +84,9 @@ type Client struct {
 	MayRead func(stream.Name) error
 	// MayFollow authorizes the whole request again. It returns an error if the request is no longer allowed.
 	MayFollow func() error
-	// Lifetime is how long the server keeps the connection open. The time starts only after the client has been sent a
-	// first event for every stream.
+	// Lifetime is how long the server keeps the connection open before the client must reconnect. The time starts only
+	// after the client has been sent a first event for every stream. Otherwise a request for very many streams could
+	// end each time before it reaches the last one.
 	Lifetime time.Duration
 }
 
@@ -115,13 +120,13 @@ const (
 // name prefix counts as following one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns how much of the server's capacity for following streams a request of this size takes. The unit is
-// called a slot, but has nothing to do with the hash slots of stream names. A request takes one slot for every 10
-// streams, or one for every 4 KiB of names if that is more. So the fixed total of slots bounds the memory of all such
-// requests.
+// Slots returns how many slots a request of this size takes. The server has a fixed number of slots for all requests
+// that follow many streams, which bounds their memory. (These are not the hash slots of stream names.) A request takes
+// one slot for every 10 streams, or one for every 4 KiB of names if that is more.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
-// Server holds the limits that all clients share. Its methods may be called concurrently.
+// Server serves List and Prefix requests, and holds the limits on memory and concurrent reads that they all share. Its
+// methods may be called concurrently.
 type Server struct {
 	options Options
 	queued  *fair.Budget // bytes
@@ -167,8 +172,8 @@ func (a *allowance) take(bytes int) bool {
 	return true
 }
 
-// shrinkTo records that the request's queue now holds only the given number of bytes. It returns the rest of the
-// charged memory to the budget that all requests share.
+// shrinkTo records that the request's queue has shrunk to the given number of bytes. The memory that the queue no
+// longer uses goes back to the budget that all requests share.
 func (a *allowance) shrinkTo(bytes int) {
 	if a.used > freeQueued {
 		a.claim.Shrink(int64(max(0, bytes-freeQueued)))

@@ -42,8 +42,8 @@ type refusal struct {
 // refusalOverhead is the size of a refusal struct in bytes, not counting the text of the stream's name.
 const refusalOverhead = 32
 
-// List prepares a request that follows the given streams, whose names must be distinct. The result holds no resources
-// until Run is called, and client.Send and client.Load need not be set until then.
+// List prepares a request that follows the given streams, whose names must be distinct. Call Run on the result to serve
+// the request. Until then, the result holds no resources, and client.Send and client.Load need not be set.
 //
 // A stream that the client may not read is no error here; Run reports it in an event. List fails only if
 // client.MayFollow refuses the whole request.
@@ -90,7 +90,8 @@ func (l *List) RefusedBytes() (bytes int64) {
 // Run sends events until ctx is canceled, the connection ends, or no stream is left to follow. A stream is followed
 // until it is closed or fails.
 //
-// Run begins by sending an error event for each stream that the client may not read. It then calls refusalsSent.
+// Run begins by sending an error event for each stream that the client may not read. It then calls refusalsSent, so
+// that the caller can release the memory that it reserved for those streams (see RefusedBytes).
 func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
@@ -120,9 +121,9 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	}
 }
 
-// recheckWithin is the deadline for the permission check that Recheck asks for. A List can miss it, because it does
-// nothing else while a send is blocked on a slow client. The request is then ended, so that the client cannot keep
-// receiving a stream that it may no longer read.
+// recheckWithin is how soon after a call of Recheck the List must have checked the client's permissions. A List can
+// miss this deadline, because it does nothing else while a send is blocked on a slow client. If it does, the request is
+// ended, so that the client cannot keep receiving a stream that it may no longer read.
 const recheckWithin = 3 * time.Second
 
 // Recheck tells Run to check again, for each stream in the list, whether the client may read it. Recheck does not wait
@@ -192,8 +193,9 @@ func (l *List) step(ctx context.Context) {
 // mayRead asks the access policy whether the client may still read a stream. It is called before bytes are read or
 // sent, so that a revocation takes effect at once.
 //
-// If the whole request is no longer allowed, mayRead ends the connection. If only this stream is refused, mayRead drops
-// it from the list. After a temporary error, the stream stays in the list and is checked again later.
+// If the client has lost the permission to follow streams at all (Client.MayFollow), mayRead ends the connection. If
+// only this stream is refused, mayRead drops it from the list. After a temporary error, the stream stays in the list
+// and is checked again later.
 func (l *List) mayRead(c *cursor) bool {
 	err := l.conn.MayRead(c.Name)
 	switch {
@@ -274,8 +276,8 @@ func (l *List) takeResult(r *result) {
 	}
 }
 
-// deliver sends p to the client as an SSE data event. An event without data is sent only if it reports that the stream
-// is closed, or if the caller forces it by setting always. If the stream is closed, deliver then drops it from the
+// deliver sends p to the client as an SSE data event. It skips an event that has no data, unless the event reports that
+// the stream is closed, or the argument named always is true. If the stream is closed, deliver then drops it from the
 // list.
 func (l *List) deliver(c *cursor, p part, always bool) {
 	if len(p.data) > 0 || p.closed || always {

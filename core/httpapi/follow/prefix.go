@@ -291,8 +291,8 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 }
 
 // changedNames collects the names of the changed streams under a prefix. It implements feed.Consumer. If the names
-// exceed their memory limit, it stops collecting and sets its gap field, which means that changes were missed. The
-// request then lists all streams again.
+// would exceed the request's memory limit, it stops collecting and sets the field gap. Some changes are then unknown,
+// as after a gap in the change feed, so the request lists all streams again.
 type changedNames struct {
 	prefix string
 	signal chan struct{}

@@ -107,9 +107,13 @@ func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err 
 	return err
 }
 
-// resumeAt returns the offset at which the client can continue after a read failed with err. A GET of the stream would
-// suggest the same offset. The offset is nil if there is none. resumeAt also returns the error to report, which may
-// differ from err.
+// resumeAt returns the offset at which the client can continue after a read failed with err, or nil if there is none. A
+// GET of the stream would suggest the same offset.
+//
+// resumeAt also returns the error to report. That is err, with two exceptions:
+//   - If the lookup of the offset fails, it is the lookup's error.
+//   - If a read from the earliest offset raced with a trim, and the stream has no snapshot, it is a temporary error, so
+//     that the read is retried.
 func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Offset, error) {
 	trimmed := errors.Is(err, stream.ErrTrimmed)
 	if !trimmed && !errors.Is(err, stream.ErrForeignOffset) {

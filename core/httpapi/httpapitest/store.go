@@ -82,8 +82,9 @@ func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, err
 	return s.change("append", c)
 }
 
-// Change applies any command for which Store has no specific method, such as a trim. For a trim of a stream that counts
-// its records, Change first sets c.Before to the number of records before the trim position, as a real node does.
+// Change applies any command for which Store has no specific method, such as a trim. If the trimmed stream numbers its
+// records, the command must say how many records precede the trim position (c.Before). Change fills that in, as a real
+// node does.
 func (s *Store) Change(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	if info, err := s.Head(ctx, c.Name); c.Op == stream.OpTrim && err == nil && info.Counted {
 		before, err := s.Seek(ctx, &info, stream.Seek{Number: c.Position, ByPosition: true})

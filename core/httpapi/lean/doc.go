@@ -1,5 +1,5 @@
-// Package lean is the fast path for small HTTP/1.1 requests. It parses them itself and
-// leaves all other connections to net/http, the fallback. Both call the same handler.
+// Package lean is the fast path for small HTTP/1.1 requests. It parses them itself, and leaves all other requests to
+// net/http, the fallback. The fast path and net/http call the same handler.
 //
 // A request takes the fast path if its head (request line and headers) arrives in full and is unambiguous; parse.go has
 // the rules. At the first request that does not qualify, the connection moves to net/http and stays there. net/http
@@ -14,8 +14,8 @@
 // Rules for handlers:
 //   - do not keep the request, its Header, URL or Body, or the response's Header after returning. Strings from them may
 //     be kept. Do not change header values in place;
-//   - the request's context ends with the connection or at Close, not when the client
-//     leaves while the handler runs;
+//   - the request's context ends when the server closes the connection, or at Server.Close. If the client disconnects
+//     while the handler runs, the context does not end;
 //   - the ResponseWriter supports Flush and write deadlines, but no hijacking, trailers,
 //     transfer encodings or 1xx responses;
 //   - reading a body fails if it arrives too slowly (package pace).

@@ -222,8 +222,8 @@ func appendStatusLine(b []byte, status int) []byte {
 	return append(b, "\r\n"...)
 }
 
-// appendField adds a line for each value. It skips invalid names, and replaces line ends
-// in values by spaces.
+// appendField appends one header line to b for each value. It appends nothing if the name is invalid. It replaces CR
+// and LF in a value with spaces, so that a value cannot inject another header.
 func appendField(b []byte, name string, values []string) []byte {
 	if name == "" || !consistsOf(name, isTokenByte) {
 		return b
@@ -317,8 +317,8 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 	return append(append([][]byte{head}, parts...), []byte("\r\n"))
 }
 
-// finishHead decides whether to close the connection after this response, and then completes the response headers. p is
-// only passed on to encodeRest.
+// finishHead decides whether to close the connection after this response, and then completes the response headers. p
+// holds the body bytes that follow w.body, which encodeRest may need to detect the content type.
 func (w *response) finishHead(p []byte) {
 	w.closeAfter = w.closeAfter || w.conn.body.isBroken() || w.conn.server.isDraining()
 	w.encodeRest(p)

@@ -55,7 +55,8 @@ const blockSize = 4 << 10
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
 const DefaultIdleTimeout = 2 * time.Minute
 
-// New returns a server for the listener l. Call Serve to accept connections. Both Shutdown and Close close l.
+// New returns a server for the listener l. Call Serve to accept connections. The server closes l when it is shut down
+// or closed.
 func New(l *conns.Listener, options Options) *Server {
 	options.IdleTimeout = cmp.Or(options.IdleTimeout, DefaultIdleTimeout)
 	options.Pacer = cmp.Or(options.Pacer, pace.New(pace.Default(), 0))

@@ -55,7 +55,7 @@ const sampleSize = 64
 // the same time. If maxBodies is 0, any number may.
 func New(limits Limits, maxBodies int) *Pacer { return &Pacer{limits: limits, maxBodies: maxBodies} }
 
-// Begin returns the deadline of a body that begins now.
+// Begin returns the Deadline, under p's limits, for a request body that the server starts to wait for at the time now.
 func (p *Pacer) Begin(now time.Time) Deadline { return Begin(p.limits, now) }
 
 // Await records that a goroutine is about to wait for more bytes of the request body b. Pass the result to Done when
@@ -109,7 +109,7 @@ type Deadline struct {
 	needed int // bytes that must arrive before d.next
 }
 
-// Begin returns the deadline of a body that begins now.
+// Begin returns the Deadline for a request body that the server starts to wait for at the time now.
 func Begin(limits Limits, now time.Time) Deadline {
 	return Deadline{limits: limits, final: now.Add(limits.Total), next: now.Add(limits.Wait), needed: limits.Step}
 }
@@ -184,8 +184,9 @@ func (b *body) drop(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, b.ReadCloser)
 }
 
-// body is a request body with a read deadline. The deadline is set before the handler runs, and not at the first Read.
-// That way it also applies if the handler never reads the body, and net/http reads it to discard it.
+// body is a request body with a read deadline. The deadline is set before the handler runs, and not at the first Read,
+// because the handler may never call Read. net/http then reads the body itself to discard it, and that read needs a
+// deadline too.
 type body struct {
 	io.ReadCloser
 	pacer    *Pacer
@@ -237,11 +238,10 @@ func (b *body) fail() {
 	b.ended = true
 }
 
-// complete records that the whole request body has arrived, so that the connection can be reused. It undoes two
-// precautions:
-//   - It removes the read deadline, which must not apply to the wait for the next request.
-//   - It deletes the "Connection: close" response header. Pacer.Handler set that header in case the handler responded
-//     without reading the whole body.
+// complete records that the whole request body has arrived. It makes the connection usable for the next request:
+//   - It removes the read deadline, which must not apply to the wait for that request.
+//   - It deletes the "Connection: close" response header. Pacer.Handler sets that header in advance, in case the
+//     handler responds without reading the whole body.
 func (b *body) complete() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -287,9 +287,9 @@ const (
 	sendWait    = 30 * time.Second
 )
 
-// Send writes the buffers to a connection and returns the number of bytes written. It returns os.ErrDeadlineExceeded if
-// the client reads too slowly, or if another goroutine sets a write deadline in the past. It modifies the parts slice,
-// and replaces the connection's write deadline.
+// Send writes parts to a connection and returns the number of bytes written. It returns os.ErrDeadlineExceeded if the
+// client reads too slowly (see minProgress), or if another goroutine sets a write deadline in the past. Send modifies
+// the slice parts. It sets its own write deadlines, and leaves the connection without one.
 func Send(conn net.Conn, parts net.Buffers) (written int64, err error) {
 	defer func() { _ = conn.SetWriteDeadline(time.Time{}) }()
 	for {

@@ -1,8 +1,8 @@
 // Package ports opens the HTTP listeners of a server, and tells load balancers whether it is ready.
 //
-// A server has a public port for clients, an admin port, and optionally a port for health checks.
-// Ports gives each its timeouts and its limit on connections. State follows the server from its start
-// to its stop, and answers /healthz and /readyz. The package does not know what the handlers do.
+// A server has a public port for clients, an admin port, and optionally a port for health checks. The type Ports opens
+// them, and sets the timeouts and the connection limit of each. The type State tracks whether the server is starting,
+// ready or stopping, and answers /healthz and /readyz. The package does not know what the handlers do.
 package ports
 
 import (
@@ -38,8 +38,8 @@ const (
 	adminConnections = 32
 
 	// ReservedDescriptors is the number of file descriptors to reserve on top of the public port's connection limit. It
-	// covers the connections of the admin and health ports, and the few connections that each of the three ports keeps
-	// open above its limit.
+	// covers the connections of the admin and health ports. It also covers the few connections that each of the three
+	// ports accepts above its limit, for example to send them a refusal (see conns.MaxRefused).
 	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused
 )
 

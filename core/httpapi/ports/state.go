@@ -12,7 +12,8 @@ import (
 // State tracks a server's progress from start to stop. Its methods are safe for concurrent use.
 type State struct {
 	Log *slog.Logger
-	// Unserved says why a server that has started cannot serve now, or returns "".
+	// Unserved returns the reason why the server cannot serve requests now, although its startup is complete. It
+	// returns "" if the server can serve them.
 	Unserved func() string
 	// Degraded returns a problem that does not keep the server from serving, or nil if there is none. /readyz mentions
 	// the problem in its response, but still reports the server as ready.

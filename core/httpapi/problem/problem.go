@@ -1,5 +1,5 @@
-// Package problem writes RFC 9457 problem documents, the body of every error response, with
-// the headers that all of them have. Each API lists its errors in a Table, which maps them to problems.
+// Package problem writes error responses. The body of each is an RFC 9457 problem document. The package also sets the
+// headers that all error responses share. Each API has a Table, which maps its Go errors to statuses and error codes.
 package problem
 
 import (
@@ -11,7 +11,7 @@ import (
 	"strconv"
 )
 
-// TypePrefix starts the type URI of every problem: the code follows it.
+// TypePrefix is the start of the "type" URI in a problem document. The rest of the URI is Problem.Code.
 const TypePrefix = "urn:ursula:problem:"
 
 // Problem describes one error response.

@@ -212,8 +212,9 @@ const stillOpen = ":open"
 // AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no event. The id is the
 // given offset followed by ":open".
 //
-// The suffix matters if the stream is later closed at that offset, and the client reconnects with this id. It tells the
-// server that the client must still be told of the closure. Without it, the server would just respond with 204.
+// The suffix matters if the stream is later closed at that offset, and the client reconnects with this id. For an id
+// without the suffix, the server assumes that the client has seen the event that reports the closure. It responds with
+// 204, which stops an EventSource from reconnecting. For an id with the suffix, the server sends that event.
 func AppendOpenID(dst []byte, next stream.Offset) []byte {
 	return appendID(dst, next, stillOpen+"\n\n")
 }

@@ -64,8 +64,9 @@ func Over(c net.Conn) *Conn {
 // NetConn returns the wrapped connection.
 func (c *Conn) NetConn() net.Conn { return c.Conn }
 
-// Direct returns the raw socket, for writes that bypass c. The caller may pass it to socket.TryWrite, but only while no
-// other write is in progress. Direct returns nil if writes must go through a wrapper, such as TLS.
+// Direct returns the raw socket, so that the caller can write to it with socket.TryWrite and bypass c. The caller may
+// do so only while no other write on c is in progress. Direct returns nil if c does not write straight to a socket, as
+// with TLS.
 func (c *Conn) Direct() syscall.RawConn { return c.direct }
 
 // Socket returns the raw socket below all wrappers, including TLS. The caller may watch it for a disconnect, but must

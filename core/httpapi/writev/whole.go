@@ -6,9 +6,9 @@ import (
 	"ursula/core/httpapi/pace"
 )
 
-// Large is a size in bytes. A write of at least this size might not fit into the socket's send buffer, so the kernel
-// may accept only a part of it. Before WriteWhole starts such a write, it therefore arranges for a TCP reset in case
-// the connection ends.
+// Large is the size in bytes from which a write might not fit into the socket's send buffer. The kernel may accept only
+// a part of such a write, and the process could die before it writes the rest. So before WriteWhole starts a write of
+// this size, it sets the socket to send a TCP reset when it is closed.
 const Large = 64 << 10
 
 // WriteWhole writes p, which is something that the client must get completely or not at all, such as an SSE event.

@@ -86,9 +86,10 @@ func (e *Elections) Run(ctx context.Context) {
 	}
 }
 
-// Silent is called when one group has not heard from the given leader for the election timeout (Options.Timeout). Run
-// then replaces that node in all groups that it leads. This is faster than waiting for each group's randomized Raft
-// timer, which can take up to three times the timeout. Silent never blocks.
+// Silent reports that the given leader may have failed. A replica on this node calls it when it has not heard from that
+// leader for the election timeout (Options.Timeout). If a majority of the voters confirms the silence, Run then elects
+// new leaders for all groups that the silent node leads (see Suspect). This is faster than waiting for each group's
+// randomized Raft timer, which can take up to three times the timeout. Silent never blocks.
 func (e *Elections) Silent(leader string) { e.silent.Mark(leader) }
 
 // Ended elects new leaders for the groups of a member whose process has exited.

@@ -11,8 +11,8 @@ import (
 // ForEarlierEdges returns a variant of s that serves edges of releases 0.2 and 0.3. Those edges cannot decode the
 // StoredIdentity field of a stream, so this server omits the field from results and plans.
 //
-// New fields are normally held back by the feature version until all nodes support them. That does not help here,
-// because the feature version considers only the cluster's members, and edges are not members.
+// Normally, a node does not use a new field until the feature version shows that all members support it. That does not
+// protect edges. They are not members, so the feature version can rise while old edges are still running.
 func (s *Server) ForEarlierEdges() *Server {
 	return &Server{node: forEarlierEdges{s.node}, tracer: s.tracer}
 }

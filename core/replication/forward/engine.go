@@ -113,7 +113,8 @@ func mayRepeat(c *stream.Command, err error) bool {
 // retry was refused only because the stream has changed since.
 //
 // The exception is a refusal with stream.ErrMoved, which means that the stream now belongs to another group.
-// retryOutcome then returns nil, so that the command is sent on to that group, which detects whether it is a duplicate.
+// retryOutcome then returns nil, so that the proposer sees ErrMoved in the result and sends the command to that group.
+// If the first attempt did succeed, that group recognizes the command as a duplicate.
 func retryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
@@ -169,7 +170,8 @@ type sender struct {
 // requests that are still waiting in it fail with group.ErrShutdown. Call Leave before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
-// checkRoute returns errLeft if this sender is obsolete (see Leave).
+// checkRoute returns errLeft if the node no longer uses this sender for the group, for example because it has dropped
+// its replica (see Leave).
 func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
@@ -208,7 +210,8 @@ func (s *sender) sendWith(
 	return decodeOutcome(leader, answer)
 }
 
-// commandOverhead is the encoded size of a typical command without its data, in bytes.
+// commandOverhead estimates the encoded size of a command without its data, in bytes. It is used only to choose the
+// initial size of the buffer into which a command is encoded.
 const commandOverhead = 512
 
 // callError classifies a call that got no response. If the node was unreachable, the command was not executed.

@@ -196,11 +196,11 @@ func (b *planBatch) wait(ctx context.Context, place int) ([]byte, error) {
 	}
 }
 
-// retryAlone resends one query of the batch b in a separate call. Use it for a query that the server left unanswered
-// because it was slow (see sharedCallTimeout). place is the query's index in b.
+// retryAlone resends one query of the batch b in a call of its own, where it cannot delay other queries. Use it for a
+// query that the server left unanswered because it was slow (see sharedCallTimeout). place is the query's index in b.
 //
-// It returns a new batch with only that query. The query is resent only once: all callers that wait for it get the same
-// new batch.
+// It returns a new batch with only that query. Several callers may share the query, and each of them calls retryAlone.
+// Only the first call resends it, and all calls return the same batch.
 func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -57,8 +57,8 @@ type Progress interface {
 	// Idle reports whether p.Commit is the last index of the leader's log. If so, no entry is in flight that would
 	// carry the commit index to the followers.
 	Idle(p group.Position) bool
-	// Advance tells a follower's Raft how far the leader has committed. Raft checks the position against its own term
-	// and log before it commits.
+	// Advance tells a follower's Raft that the leader has committed its log up to p.Commit. Raft commits that far only
+	// if its own log has the same entry at that index, and it knows of no later term than p.Term.
 	Advance(leader string, p group.Position)
 	// Applied returns the log index of the last command that this replica has applied.
 	Applied() uint64
@@ -85,7 +85,7 @@ type Node interface {
 	// ListHere lists streams or metadata entries from this node's replica of a group.
 	ListHere(ctx context.Context, l *List) (Listed, error)
 	// ReleaseHere returns a nil error if the given node may drop its replica of a group that this node leads. It also
-	// returns the group's commit position.
+	// returns the group's commit position, which the given node needs to record its release position.
 	ReleaseHere(ctx context.Context, group uint32, node string) (group.Position, error)
 	// AgreeToVote returns nil if the leader may promote this node to a voter of the group. For that, this node must
 	// have a replica that is ready to vote and is not being dropped.

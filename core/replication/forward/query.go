@@ -29,8 +29,9 @@ type Query struct {
 	// RecordEnd changes the query to a lookup: at which position does the record that contains the byte at From end?
 	// The response has that position in Plan.From.
 	RecordEnd bool
-	// Cold requests a read plan with only bytes that are in cold objects. The plan ends before the first byte that is
-	// in memory.
+	// Cold requests a read plan that lists only locations in cold objects, and carries no stream data. The plan ends
+	// before the first unflushed byte. If From is near the tail, it ends before the first byte that is in memory, even
+	// a flushed one, because getting that byte from the answering node is faster.
 	Cold bool
 	// Seek turns the query into a lookup. The query then passes its argument in Max, and gets the result in Plan.From:
 	//   - SeekRecord takes a record number, and returns the byte position of that record.
@@ -38,12 +39,12 @@ type Query struct {
 	Seek SeekBy
 	// If Records is set, the read plan also lists the record ends. It does so only for the bytes that are in memory.
 	Records bool
-	// If Touched is set, the response includes the time of the stream's last use (Info.Touched). This works only in a
-	// query that requests nothing but the stream's metadata. A node that runs release 0.3 ignores this field.
+	// If Touched is set, the response includes the time of the stream's last write or TTL renewal (Info.Touched). The
+	// field has an effect only if Max and ID are 0. A node that runs release 0.3 ignores it.
 	Touched bool
-	// Since is the time at which the client's read began to wait (see store.ReadRequest). If an identical query was
-	// sent after that time, its response is recent enough, and this query may reuse it. The zero value disables this
-	// reuse. Since is not sent to the other node.
+	// Since lets readers that were woken by the same change share one response. If this node has already sent an
+	// identical query after the time Since, this query may reuse that query's response (see store.ReadRequest). The
+	// zero value disables the reuse. Since is not sent to the other node.
 	Since time.Time
 }
 

@@ -30,7 +30,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 
 // historyTimeout is how long Current waits for an unresponsive leader. The limit keeps catch-up reads available during
 // a leader failure. When Current gives up, a read of data before the stream's tail is served from the local replica,
-// even though the replica may be behind. Such reads never wait for an election.
+// without waiting for an election. That is safe even if the replica is behind, because those bytes never change.
 //
 // The timeout does not start anew for each read. It runs from the first call that the leader left unanswered. So once
 // the leader has been unresponsive for this long, further reads do not wait at all.
@@ -88,8 +88,8 @@ func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
 }
 
 const (
-	// applyTimeout is how long a read waits for this replica to apply the read index. After that, Confirm asks
-	// the leader for a new read index.
+	// applyTimeout is how long a read waits for this replica to apply the read index. After that, Confirm starts over:
+	// it looks up the leader, which may have changed meanwhile, and asks it for a new read index.
 	applyTimeout = 2 * time.Second
 	// routeCheckInterval is how often a read that waits for this replica to catch up checks whether the node still uses
 	// the replica (see checkRoute). A replica that has left the group gets no more log entries, so the read must stop
@@ -276,6 +276,6 @@ func (r *ReadIndex) verifyAll(ctx context.Context, id uint32, term uint64, other
 // confirms reports whether the peer's response confirms that this node leads in the given term. Both of these must
 // hold:
 //   - The peer knows of no later term than the one in the request.
-//   - The request carried the given term. It carries whatever term this node had when it was sent. If that was a later
-//     term, this node was no longer the leader of the given term, whatever the peer responds.
+//   - The request carried the given term. A request gets this node's current term only when it is sent, and a later
+//     term may have begun while it was queued. The response is then about that later term, and confirms nothing.
 func (p pending) confirms(a response, term uint64) bool { return a.agrees && p.terms[p.index] == term }

@@ -235,8 +235,9 @@ func (r *Remote) find(refusedBy string) (leader string, err error) {
 	return leader, nil
 }
 
-// consent is the response to rpc.Release or rpc.Agree. Both calls ask a node for permission: to drop the caller's
-// replica, or to promote the called node to a voter.
+// consent is the response to one of two calls that ask for permission:
+//   - With rpc.Release, a node asks the group's leader whether it may drop its own replica.
+//   - With rpc.Agree, the leader asks a learner whether it may promote that learner to a voter.
 type consent struct {
 	Refused string `json:"refused,omitempty"` // the reason for a refusal; empty if the node agrees
 	Term    uint64 `json:"term,omitempty"`    // for rpc.Release: the term of a committed entry
@@ -247,7 +248,7 @@ type consent struct {
 var ErrRefused = errors.New("refused")
 
 // Release asks the group's leader whether this node may drop its replica. If so, it returns the leader's commit
-// position.
+// position, which the caller needs to record its release position (see raftgroup.Engine.Release).
 func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	return askLeader(ctx, r, unanswered, func(leader string) (group.Position, error) {
 		c, err := askConsent(ctx, r.calls, leader, rpc.Release, r.id)

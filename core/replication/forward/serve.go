@@ -146,7 +146,8 @@ func NotServing(m rpc.Method) ([]byte, error) {
 	return nil, err
 }
 
-// ErrWaits is returned by Node.BeginHere if proposing the command might block.
+// ErrWaits is returned by Node.BeginHere if proposing the command might block, for example because the stream's entry
+// must first be read from disk. The caller then uses Node.ProposeHere instead.
 var ErrWaits = errors.New("the command waits for another one")
 
 // Begin is the asynchronous form of Propose. It returns at once, and the response is passed to reply. Begin takes

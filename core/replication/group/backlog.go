@@ -79,15 +79,19 @@ func (b *Backlog) add(index uint64, at int64) {
 	b.changes = append(b.changes, period{at, index})
 }
 
-// beginCheckpoint records that the checkpoint now being taken includes all changes so far.
+// beginCheckpoint remembers the index of the newest change, because the checkpoint that is beginning includes all
+// changes up to it. These changes stay in the backlog until the checkpoint is complete (see Checkpointed).
 func (b *Backlog) beginCheckpoint() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that a checkpoint is now complete in the object store. This must be the checkpoint that the last
-// call of Replica.Cut began. index is the log index in the checkpoint's root.
+// Checkpointed records that the checkpoint that the last call of Replica.Cut began is now complete in the object store.
+// It removes the changes that the checkpoint includes from the backlog.
+//
+// index is the log index in the checkpoint's root. It can be lower than b.cutIndex, for example if the caller found
+// nothing new to write and kept the previous root. The changes up to b.cutIndex count as checkpointed even then.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -95,8 +99,8 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
-// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If it has,
-// the caller can expect to find a checkpoint of the group in the object store.
+// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If it has, a
+// missing root in the object store means that the root was lost, and not that none has been written yet.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -139,7 +143,7 @@ func (b *Backlog) stored() StorePosition {
 	return s
 }
 
-// Backlog returns the changes that are not checkpointed yet.
+// Backlog returns the replica's record of the changes that are not checkpointed yet.
 func (r *Replica) Backlog() *Backlog { return &r.backlog }
 
 // Stored returns how much of the group is checkpointed, as far as this replica knows. The result includes the time of

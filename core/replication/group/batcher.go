@@ -20,8 +20,8 @@ const (
 	maxQueuedCommands = 32 << 10
 	maxQueuedBytes    = 64 << 20
 
-	// Once the queue holds maxQueuedBytes, it accepts only commands with at most smallCommand bytes of data. This keeps
-	// large commands from crowding out small ones.
+	// Once the queue holds maxQueuedBytes, it rejects commands with more than smallCommand bytes of data. It still
+	// accepts smaller ones, up to maxQueuedCommands, so that large commands cannot crowd them out.
 	smallCommand = 4 << 10
 )
 

@@ -53,7 +53,8 @@ func NewCache(index *stream.Index, limit int) *Cache {
 // Entries returns how many stream entries are in memory, and how many of those are pinned and so cannot be spilled.
 func (c *Cache) Entries() (entries, pinned int64) { return c.entries.total(), c.entries.pinned.Load() }
 
-// Excess returns the memory that large entries use beyond the size of ordinary entries.
+// Excess returns the bytes of memory that unusually large stream entries take beyond the size of an ordinary entry. The
+// total is given separately for idle entries, which can be spilled, and for pinned ones, which cannot.
 func (c *Cache) Excess() stream.Excess {
 	return stream.Excess{Idle: c.excess.idle.Load(), Pinned: c.excess.pinned.Load()}
 }
@@ -88,8 +89,8 @@ func (c *Cache) Woken() <-chan struct{} { return c.wake }
 // Wake signals the Woken channel. It does not block.
 func (c *Cache) Wake() { dirty.Wake(c.wake) }
 
-// Rest records the cache's current size as a baseline. The Woken channel is signaled once the cache has grown beyond
-// that baseline by a quarter of a limit (see Woken). Call Rest before waiting on the channel.
+// Rest records the current number of entries and their excess bytes as a baseline. The Woken channel is signaled once
+// either amount has grown beyond its baseline by a quarter of its own limit. Call Rest before waiting on the channel.
 func (c *Cache) Rest() {
 	c.entries.resetAlarm()
 	c.excess.resetAlarm()
@@ -175,8 +176,11 @@ func (r *Replica) Fetch(name stream.Name) error {
 	return err
 }
 
-// Due returns the streams that need an OpExpire now, and the time at which to call Due again (see stream.Machine.Due).
-// The state machine sees only cached streams, so Due first loads the streams that are due from the stream index.
+// Due returns up to limit streams for which the leader should now propose a stream.OpExpire, for example because they
+// have expired or their grace period has ended. It also returns the time at which to call Due again.
+//
+// stream.Machine.Due, which makes the selection, sees only cached streams. So Due first loads the entries of such
+// streams from the stream index.
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {
@@ -191,7 +195,8 @@ func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int6
 	return due, next
 }
 
-// Spill moves the idle entries to the index. The replica keeps serving meanwhile. Calls must not overlap.
+// Spill moves the entries of idle streams from memory to the stream index. The replica keeps serving meanwhile. If its
+// state is replaced, split or repaired during the spill, Spill starts over. Calls must not overlap.
 func (r *Replica) Spill(o stream.SpillOptions) error {
 	for {
 		var spill *stream.Spill

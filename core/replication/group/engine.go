@@ -70,6 +70,9 @@ type Engine interface {
 
 // Position describes a group's leader at one moment: its term, and how far it had committed its log. It is unrelated to
 // a position in a stream.
+//
+// ReadIndex is lower than Commit if the last committed entry has no commands, like a barrier. A read must wait for
+// ReadIndex and not for Commit, because such an entry never advances a replica's applied index.
 type Position struct {
 	Term      uint64
 	Commit    uint64 // index of the last committed entry, which is of this term

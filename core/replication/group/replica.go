@@ -109,9 +109,9 @@ func publish(counter *atomic.Int64, n int) {
 	}
 }
 
-// Maintain calls the given function with the state machine, under the write lock. Use it for local changes that do not
-// go through the log, for example to call the machine's Due or Evict method. The function must not block, and must not
-// use the machine after returning.
+// Maintain calls the given function with the state machine, under the write lock. Use it for changes that affect only
+// this node and so do not go through the log, such as evicting flushed bytes or loading stream entries from the index.
+// The function must not block, and must not use the machine after returning.
 func (r *Replica) Maintain(change func(*stream.Machine)) {
 	r.mu.Lock()
 	before := r.machine.Memory()
@@ -127,9 +127,11 @@ func (r *Replica) Maintain(change func(*stream.Machine)) {
 // ApplyEntry applies the commands of a committed log entry and returns their results. index and term identify the
 // entry, and are 0 for an engine without a log. t is nil unless the entry is traced.
 //
-// An error that wraps stream.ErrIndex means that the stream index is damaged. The caller may repair the state and call
-// ApplyEntry again. If the entry cannot be decoded, the caller must not apply any further entry, because this replica's
-// state no longer matches the group's.
+// There are two kinds of error:
+//   - An error that wraps stream.ErrIndex means that the stream index is damaged. The caller may repair the state, and
+//     then apply the same entry again.
+//   - Any other error means that the entry cannot be decoded. The caller must then apply no further entry, because this
+//     replica's state no longer matches the group's.
 func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]stream.Result, error) {
 	results := make([]stream.Result, 0, stream.CommandsIn(entry))
 	missing := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchEntry(entry) })

@@ -62,9 +62,9 @@ func (e *Engine) observeCandidate(r *raft.RequestVoteRequest) {
 	}
 }
 
-// counterCampaign starts a campaign in response to a candidate whose log is behind this node's. It does nothing unless
-// observeCandidate has recorded a vote request from such a candidate in the given term. Each recorded request causes at
-// most one campaign.
+// counterCampaign makes this node campaign against a candidate whose log is behind this node's (Compete explains why).
+// It does nothing unless observeCandidate has recorded a vote request from such a candidate in the given term. Each
+// recorded request causes at most one campaign.
 func (e *Engine) counterCampaign(term uint64) {
 	if term != 0 && e.staleCandidateTerm.CompareAndSwap(term, 0) {
 		e.injector.campaign(e.options.NodeID)
@@ -136,8 +136,8 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	return s.StableStore.SetUint64(key, value)
 }
 
-// storeTerm writes the given term to the stable store, unless the stored term is already at least as high. If an
-// earlier call failed to write a higher term, storeTerm writes that higher term instead.
+// storeTerm writes the given term to the stable store, but never lowers the stored term. If the write fails, storeTerm
+// keeps the term in s.unstored. The next call then writes that term or its own argument, whichever is higher.
 func (s *voteStore) storeTerm(term uint64) error {
 	s.termWrite.Lock()
 	defer s.termWrite.Unlock()
@@ -158,8 +158,9 @@ func (s *voteStore) requireTerm() error {
 	return s.storeTerm(0)
 }
 
-// termLog is a log store that refuses to append or truncate entries while Raft's current term is not on disk. The term
-// is missing from the disk after a failed write, for example on a full disk (see voteStore).
+// termLog is a log store that refuses to append or truncate entries while Raft's current term is not on disk. That
+// happens when the write of a new term fails, for example on a full disk, because voteStore hides the error from Raft.
+// A crash would then lose the term, which is safe only if the replica has not acted in that term (see voteStore).
 type termLog struct {
 	monotonicLog
 	votes     *voteStore
@@ -169,9 +170,10 @@ type termLog struct {
 // StoreLog implements raft.LogStore.
 func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs implements raft.LogStore. It fails while Raft's current term is not stored. The exception is the request
-// that rpcInjector.logEnd injects, whose first entry has sentinelIndex. That request writes nothing, and must work on a
-// full disk.
+// StoreLogs implements raft.LogStore. It fails while Raft's current term is not stored.
+//
+// The exception is a call whose first entry has sentinelIndex. Such a call comes from rpcInjector.logEnd, and writes
+// nothing. It only corrects the last index that Raft has cached, which must also be possible on a full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.votes.requireTerm(); err != nil && entries[0].Index != sentinelIndex {
 		return err
@@ -235,8 +237,9 @@ func (s *voteStore) Set(key, value []byte) error {
 // Get implements raft.StableStore. It keeps Raft from repeating a vote without checking the candidate's log.
 //
 // Raft reads voteCandidateKey only while it handles a vote request, to see whom it last voted for. If the same
-// candidate is asking again in the same term, Raft repeats the vote without comparing logs. So unless mayRepeat allows
-// that vote, Get returns a value that matches no candidate.
+// candidate is asking again in the same term, Raft repeats the vote without comparing logs. But the stored vote may be
+// a false one that an earlier release left behind in a crash (see voteStore). So unless mayRepeat allows the vote, Get
+// returns a value that matches no candidate, and Raft refuses the request.
 func (s *voteStore) Get(key []byte) ([]byte, error) {
 	value, err := s.StableStore.Get(key)
 	if string(key) != voteCandidateKey || err != nil || value == nil {

@@ -44,8 +44,9 @@ type Engine struct {
 	released   atomic.Pointer[End]     // see releasedEnd
 	ready      atomic.Bool             // Ready has returned nil
 	candidate  raft.RequestVoteRequest // the latest vote request; used only by Raft's main loop
-	// alone is true while this node is the group's only member. To be safe, it becomes false before another node is
-	// added, and becomes true again only after the removal of all other nodes is committed.
+	// alone is true while this node is the group's only member. Reads then skip the check that this node still leads,
+	// so alone must never be true while another member exists. It therefore becomes false before a node is added, and
+	// true again only after the removal of all other nodes is committed.
 	alone              atomic.Bool
 	changing           atomic.Int32  // number of membership changes in progress
 	competing          atomic.Int32  // number of active Compete calls
@@ -53,7 +54,9 @@ type Engine struct {
 	voters             atomic.Pointer[voters]
 	failedTransfers    sync.Map // maps a node id to the term of the last failed leadership transfer to that node
 	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has proposed is in flight,
-	// and during a leadership transfer. So the two never overlap, and entries are proposed one at a time.
+	// and during a leadership transfer. This has two effects:
+	//   - Entries are proposed one at a time. Position relies on that to compute the read index.
+	//   - A transfer does not start while an entry is in flight. That would leave the entry's outcome unknown.
 	proposalSlot   chan struct{}
 	lastChild      *stream.Child // the last value passed to Options.Split; used only by the goroutine that applies entries
 	stored         atomic.Bool   // the replica no longer needs its parent group's state to restart; see Stored
@@ -102,10 +105,10 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 
 // reserve reserves journal space for a command, and fails if the disk is full.
 //
-// Commands that help to free space need no reservation, so they still work on a full disk. They use space that the
-// journal sets aside for them. That space is limited, and clients must not be able to use it up. So a command needs a
-// reservation if clients can trigger it as often as they like. That includes the TTL renewal after a read
-// (stream.OpTouch).
+// Commands that help to free space need no reservation, so they still work on a full disk. They use a limited amount of
+// space that the journal sets aside for them. Clients must not be able to use that space up. So any command that
+// clients can trigger as often as they like needs a reservation. Even a read can trigger one: stream.OpTouch, which
+// renews a TTL.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil
@@ -192,9 +195,10 @@ func (e *Engine) compactMemoryLog(log *memoryLog) {
 	}
 }
 
-// waitingTransport is a transport in which a leader's request to an unreachable follower blocks until the follower is
-// reachable again, instead of failing. To avoid such a wait, the engine first asks Reaches whether the follower is
-// reachable. To end all such waits, it calls Quit.
+// waitingTransport is a transport in which a leader's request to an unreachable follower does not fail, but blocks
+// until the follower is reachable again. Two operations must not be held up by such a request:
+//   - Transfer first calls Reaches, and fails if the intended new leader is unreachable.
+//   - Close calls Quit, because Raft's shutdown waits for all requests to return.
 type waitingTransport interface {
 	Reaches(node string) bool
 	Quit() // unblocks waiting requests, and fails all further requests of a leader
@@ -390,8 +394,8 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	return nil
 }
 
-// SetTerm stores the given term as the current term of a group that is not open. When the group is opened, its next
-// election is for a term after the given one.
+// SetTerm overwrites the current term in a group's stable store. The group's next election is then for a later term
+// than the given one. Call SetTerm only while the group is not open, because a running Raft keeps its term in memory.
 func SetTerm(stable raft.StableStore, term uint64) error {
 	return stable.SetUint64([]byte(termKey), term)
 }

@@ -13,16 +13,18 @@ import (
 	"ursula/core/stream"
 )
 
-// childSnapshots is the snapshot store of a group that was created by a split. Raft accepts an initial state only in
-// the form of a snapshot. So until the child has stored a real snapshot, this store presents the child's initial state
-// as one. That snapshot ends at the parent's log entry for the split. The child has the initial state only in memory.
-// After a restart, it gets that state from the parent group again.
+// childSnapshots is the snapshot store of a child, which is a group that was created by a split.
+//
+// A child starts from an initial state that it gets from its parent group, and at first has that state only in memory.
+// Raft, however, accepts an initial state only in the form of a snapshot. So until the child has stored a real
+// snapshot, this store pretends to have one, which ends at the index of the split's entry in the parent's log. If the
+// node restarts during that time, the child gets its initial state from the parent again.
 type childSnapshots struct {
 	raft.SnapshotStore
 	half *stream.Child // only the description of the split, without the child's streams
 }
 
-// firstID is the snapshot id that childSnapshots reports for a child's initial state while that state is not on disk.
+// firstID is the id of the snapshot that childSnapshots pretends to have until a real one is on disk.
 const firstID = "split"
 
 var errNotStored = errors.New("the state that the group began with is not on disk yet")
@@ -50,10 +52,10 @@ func (s *childSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{s.meta()}, nil
 }
 
-// Open implements raft.SnapshotStore. The snapshot firstID stands for the child's initial state, which is not on disk
-// yet. It has no content to read, so Open returns its metadata with a reader that always fails. That does not affect
-// this node's state machine, which gets the state directly from memory. A follower that needs the snapshot has to wait
-// until it is on disk.
+// Open implements raft.SnapshotStore. The snapshot with the id firstID is not on disk, so Open returns its metadata
+// with a reader that always fails. Raft opens that snapshot for two purposes:
+//   - To restore this node's state machine. That works, because the state machine takes the state from memory.
+//   - To send it to a follower. That fails, so the follower has to wait until the real snapshot is on disk.
 func (s *childSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if id != firstID {
 		return s.SnapshotStore.Open(id)
@@ -82,7 +84,8 @@ func (s *childSnapshots) store(state *stream.Snapshot, t raft.Transport, named *
 // that state, for Raft to restore. It returns nil if the group must not start from that state (see childStateOutdated).
 //
 // loadChildState always replaces the engine's Options.Half with a copy that describes the split but has no streams. The
-// original refers to index tables, and these could not be deleted for as long as the engine kept it.
+// original holds references to index tables. If the engine kept the original, those tables could never be deleted while
+// the engine is open.
 func (e *Engine) loadChildState() (*decoder, error) {
 	o := &e.options
 	half := o.Half
@@ -113,9 +116,9 @@ func (e *Engine) loadChildState() (*decoder, error) {
 //   - This node has a snapshot of the group.
 //   - This node has dropped an earlier replica of the group.
 //
-// The last case can occur because the parent group may call Options.Split again after a restart, even if this node has
-// left the child since. The node must not recreate its replica then. If several former voters of the child did so, they
-// could elect a second leader among themselves.
+// The last case occurs if the parent group calls Options.Split again after a restart, although this node has since left
+// the child. The initial state still lists this node as a voter. If several former voters started from it, they could
+// form a majority of that old configuration, and elect a second leader. So the node must not recreate its replica.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
@@ -135,7 +138,8 @@ func (o *Options) childStateOutdated() (bool, error) {
 // split's index. If LogEnd reported a lower index after a restart, that would look like a disk rollback.
 const firstKey = "First"
 
-// raiseTerm raises the stored term to the given one if it is lower, so that the next leader is elected in a later term.
+// raiseTerm sets the current term in the stable store to the given term, unless the stored term is already at least as
+// high. The group's next election is then for a later term than the given one.
 func raiseTerm(stable raft.StableStore, term uint64) error {
 	known, err := stableUint64(stable, termKey)
 	if err != nil {

@@ -29,11 +29,12 @@ func (f rpcInjector) inject(message any, answer chan raft.RPCResponse) bool {
 	return f.transport != nil && f.transport.Inject(raft.RPC{Command: message, RespChan: answer})
 }
 
-// heartbeat tells the local Raft that the leader has committed its log up to p. Otherwise a follower would learn of the
-// latest commit only with the next entry, or when the leader resends its commit index after Timers.Commit.
+// heartbeat tells this follower's Raft that the leader has committed its log up to the index p.Commit. Otherwise the
+// follower would learn that only with the next entry, or when the leader resends its commit index after Timers.Commit.
 //
-// It injects an empty AppendEntries request. As for any such request, Raft.appendEntries checks the term, and checks
-// that the local log has the entry at p. It then commits (see the library's comment "Update the commit index").
+// heartbeat injects an AppendEntries request without entries. As for any such request, Raft.appendEntries checks the
+// term, and checks that the local log has an entry of the term p.Term at p.Commit. It then commits (see the library's
+// comment "Update the commit index").
 func (f rpcInjector) heartbeat(leader string, p group.Position) bool {
 	return f.inject(&raft.AppendEntriesRequest{
 		RPCHeader: rpcHeader(raft.ServerID(leader), raft.ServerAddress(leader)),

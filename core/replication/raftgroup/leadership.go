@@ -69,8 +69,8 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 // servingTerm handles a notification from Raft that this node was elected, or has lost the leadership. It returns the
 // term in which the node may serve as the leader, or 0 if it may not.
 //
-// After an election, it first commits a barrier and Options.FirstCommand. If the term changes meanwhile, it returns 0.
-// Raft then sends another notification about that change.
+// If this node was elected, servingTerm first commits a barrier, and then the command from Options.FirstCommand. If the
+// term changes meanwhile, it returns 0. It need not retry, because Raft sends another notification about that change.
 func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
@@ -156,14 +156,16 @@ func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-cha
 	}
 }
 
-// Start is the log position at which a new leader begins its term.
+// Start tells Options.FirstCommand where in the log a new leader's term begins.
 type Start struct {
 	Term    uint64
 	Applied uint64 // index of the last command before this leadership
 	Index   uint64 // index that the leader's first command gets, unless a membership change precedes it
 }
 
-// commitFirst commits Options.FirstCommand for a term whose barrier has been applied.
+// commitFirst commits the command that a new leader must commit before it serves requests, if there is one (see
+// Options.FirstCommand). Call it after the barrier of the given term has been applied. Like the function barrier, it
+// retries while a leadership transfer is running.
 func (e *Engine) commitFirst(term uint64) error {
 	if e.options.FirstCommand == nil {
 		return nil
@@ -218,9 +220,11 @@ func newLeaderTracker() *leaderTracker {
 	return l
 }
 
-// refresh copies the current leader from Raft, and reports whether it is a different node than the previous leader.
-// Raft reports changes from several goroutines, so refresh reads and stores under one lock, which keeps a stale
-// value from overwriting a newer one.
+// refresh copies the current leader from Raft. It returns true if a leader is known, and is a different node than the
+// last known leader. So it returns false if the same node leads again after a time without a leader.
+//
+// Raft reports changes from several goroutines. refresh therefore reads and stores the leader under one lock, so that a
+// stale value cannot overwrite a newer one.
 func (l *leaderTracker) refresh(r *raft.Raft) (another bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -44,9 +44,10 @@ func (n *snapshotTables) add(id string, tables []stream.Table) {
 	n.tables[id] = append(n.tables[id], tables...)
 }
 
-// stored records that a snapshot is durable, and retains its index tables. It releases the tables of the snapshots that
-// the new one replaces. Ids sort from oldest to newest, so these are the snapshots with a smaller id. If the id was
-// used before, the snapshot that had it is replaced too.
+// stored records that the snapshot with the given id is durable. It retains that snapshot's index tables, and then
+// releases all references that were taken earlier for:
+//   - Older snapshots, which the new one replaces. These have smaller ids, because ids sort from oldest to newest.
+//   - The same id. Those references come from the method add, or from an earlier snapshot that had this id.
 func (n *snapshotTables) stored(id string, tables []stream.Table) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -88,13 +89,14 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 	return err
 }
 
-// Unsaved helps the caller decide when to call Save. It estimates how many stream entries were written to index tables
-// since the stored snapshot was taken. A restart cannot use those newer tables, and would have to rebuild their entries
-// from the log. The estimate is 0 while the group's feature version does not allow local snapshots.
+// Unsaved helps the caller decide when to call Save. It estimates how many stream entries are in index tables that the
+// newest snapshot on disk does not refer to. A restart cannot use those tables, and would have to rebuild their entries
+// from the log. The estimate is 0 while the group's feature version does not allow local snapshots, because a new
+// snapshot could then not refer to the tables either.
 //
 // In two cases, Unsaved returns math.MaxInt, so that the caller takes a snapshot:
 //   - The index was repaired since the last Save.
-//   - The stored snapshot refers to a damaged table that the current state no longer uses.
+//   - The snapshot on disk refers to a damaged table that the current state no longer uses.
 func (e *Engine) Unsaved() (rows int) {
 	e.snapshotTables.mu.Lock()
 	saved := e.snapshotTables.newest
@@ -185,8 +187,9 @@ func isLocal(r *bufio.Reader) bool {
 	return err == nil && stream.IsLocal(header[appliedBytes:])
 }
 
-// NamesTables reports whether the newest snapshot in the given store may refer to index tables. It returns true for a
-// local snapshot. To be safe, it also returns true if the snapshot cannot be read.
+// NamesTables reports whether the newest snapshot in the given store may refer to index tables. A starting node uses it
+// to decide whether it may delete all index tables from earlier runs. It returns true for a local snapshot. It also
+// returns true if the snapshot cannot be read, so that no needed table is deleted.
 func NamesTables(store raft.SnapshotStore) bool {
 	newest, err := store.List()
 	if err != nil || len(newest) == 0 {

@@ -13,8 +13,9 @@ import (
 	"ursula/core/replication/group"
 )
 
-// monotonicLog is a log without gaps. Log store wrappers embed this interface rather than raft.LogStore, because Raft
-// looks for the IsMonotonic method only on the outermost wrapper.
+// monotonicLog is a log store that allows no gaps between indexes, and tells Raft so with its IsMonotonic method. Raft
+// looks for that method only on the outermost wrapper of a log store. So every wrapper embeds this interface. Embedding
+// raft.LogStore would hide the method.
 type monotonicLog interface {
 	raft.LogStore
 	raft.MonotonicLogStore

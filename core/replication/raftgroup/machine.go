@@ -24,17 +24,20 @@ import (
 // machine is the raft.FSM of a group. It delegates to the replica. Raft calls it from one goroutine.
 type machine struct {
 	engine *Engine
-	// arrived holds a state that is already decoded, such as a snapshot that was just received from the leader. The
-	// next Restore uses that state, instead of decoding the snapshot again. It is nil if there is none.
+	// arrived holds the decoded state for the next Restore, or nil if Restore must decode the snapshot itself. It is
+	// set when a snapshot from the leader was decoded on arrival, and when the child of a split starts from its initial
+	// state.
 	arrived atomic.Pointer[decoder]
 	// broken is the error that stopped the state machine, or nil. While it is set, the machine applies no entry,
 	// because the state is wrong. It also takes no snapshot, because a snapshot would replace the log, and only the log
 	// can still rebuild the right state.
 	broken error
-	// To repair a damaged stream index, the machine may copy a peer's state. That state may include entries that Raft
-	// has not yet passed to Apply on this node. The field ahead is the applied index of the copied state. The field
-	// seen is the index of the last entry with commands that Raft has passed to Apply. Until seen reaches ahead, Apply
-	// skips the entries, and the machine takes no snapshot.
+	// To repair a damaged stream index, the machine may copy a peer's state. That state may already include entries
+	// that Raft has not yet passed to Apply on this node. Apply must skip those entries when they come.
+	//   - ahead is the applied index of the copied state.
+	//   - seen is the index of the last entry with commands that Raft has passed to Apply.
+	//
+	// Until seen reaches ahead, the machine takes no snapshot.
 	ahead, seen uint64
 	// While a repair keeps failing, the machine drops committed entries instead of applying them. It recovers only by
 	// getting a state that includes those entries. dropped is the index of the last dropped entry, or 0 if there is
@@ -178,7 +181,8 @@ type stateSnapshot struct {
 
 const appliedBytes = 8
 
-// Persist implements raft.FSMSnapshot. It leaves the sink open, because Raft closes or cancels the sink afterwards.
+// Persist implements raft.FSMSnapshot. It writes the snapshot in its local form, which refers to this node's index
+// tables. It leaves the sink open, because Raft closes or cancels the sink afterwards.
 func (f stateSnapshot) Persist(sink raft.SnapshotSink) error {
 	buggify.Delay("raftgroup: between freezing the state and writing its snapshot")
 	if s, ok := sink.(*incomingSnapshot); ok {
@@ -289,8 +293,8 @@ func (r *decoder) finish(cause error) error {
 	return r.err
 }
 
-// Digest is a hash of a group's replicated state. Two replicas with the same Applied index have the same Sum, unless
-// they have diverged.
+// Digest is a SHA-256 hash of a group's replicated state. It serves to compare replicas, and is unrelated to a stream's
+// digest. Two replicas with the same Applied index have the same Sum, unless they have diverged.
 //
 // SHA-256 was chosen because it is in the standard library, is familiar to operators, and runs as fast as a disk on
 // current processors.
@@ -337,8 +341,8 @@ func (i interruptible) Write(b []byte) (int, error) {
 	return i.Hash.Write(b)
 }
 
-// stateLock keeps the state consistent with its applied index. It is held while the two are updated, and while a caller
-// takes a snapshot of them.
+// stateLock makes sure that a snapshot of the state comes with the matching applied index. The lock is held while the
+// state and the index are updated, and while a caller takes a snapshot of both.
 type stateLock struct {
 	mu      sync.Mutex
 	waiters map[*indexWaiter]struct{}

@@ -78,10 +78,10 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 // Transfer makes another voter the leader. It fails at once if that voter is unreachable, because Raft would accept no
 // proposals while it waited for the voter.
 //
-// Transfer never tries the same target again in a term in which a transfer to it has failed. The failed transfer may
-// have left a request queued in Raft's replication to the target (Raft.leadershipTransfer), and a second transfer would
-// block behind that request. This node could not serve meanwhile, and if its leadership ended first, the transfer would
-// block forever. A new term discards the queued request.
+// After a failed transfer, Transfer does not try the same target again in the same term. The reason is that Raft may
+// still have a request of the failed transfer queued for that target (see Raft.leadershipTransfer). A second transfer
+// would block behind that request, and this node could not serve meanwhile. If the node lost its leadership in that
+// time, the transfer would block forever. A new term discards the queued request.
 //
 // So a retry for the same target takes two calls of Transfer. The first call only starts a new term, and returns an
 // error. The second call transfers the leadership.
@@ -123,8 +123,10 @@ func (e *Engine) transfer(id string, term uint64) error {
 }
 
 // beginTerm forces a new term by making this node, the leader, campaign again. It waits until the node has become a
-// candidate, because until then the node still leads in the old term, and could accept another entry in that term. The
-// wait ends after Timers.Election at the latest.
+// candidate, but no longer than Timers.Election.
+//
+// Without the wait, the node could accept another proposal in the old term, and the end of that term would leave the
+// proposal's outcome unknown.
 func (e *Engine) beginTerm() {
 	if candidate := e.injector.campaign(e.options.NodeID); candidate != nil {
 		select {

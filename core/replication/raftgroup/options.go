@@ -41,12 +41,15 @@ type Options struct {
 	// Share is the set of slots that the group owns initially. It is ignored once the replicated state records the
 	// group's slots. The default is all slots.
 	Share slot.Share
-	// Half is set if the group is the child of a split, and holds the child's initial state. The child's log continues
-	// from the index that the split has in the parent's log. The state is used only while the child has no snapshot.
+	// Half is the group's initial state if the group is the child of a split, and nil otherwise. It is used only until
+	// the child has a Raft snapshot. The child's log indexes continue the parent's: its first entry follows the index
+	// of the OpSplit.
 	Half *stream.Child
-	// Split is called after each split of this group, with the child's initial state. The parent keeps that state until
-	// all of the child's voters have stored it. If the node restarts in that time, Split is called again. It runs on
-	// the goroutine that applies entries, and must not block. It may be nil if groups are never split.
+	// Split is called after each split of this group, with the child's initial state. It runs on the goroutine that
+	// applies entries, and must not block. It may be nil if groups are never split.
+	//
+	// Split may be called more than once for the same split. The child's initial state remains part of this group's
+	// state until all of the child's voters have stored it. If the node restarts before that, it calls Split again.
 	Split func(*stream.Child)
 	// Cache lets the replica move the entries of idle streams from memory to the stream index. If Cache is nil, all
 	// entries stay in memory.
@@ -57,7 +60,8 @@ type Options struct {
 	Repair Repair
 	// Timers holds Raft's timeouts. If it is not set, the engine uses values that suit a group with a single voter.
 	Timers Timers
-	// Elections holds the engine's election counters. Several engines may share it. Optional.
+	// Elections is where the engine counts campaigns, won elections and leader changes. Several engines may share the
+	// same counters. Optional.
 	Elections *Elections
 	// Verify asks other voters to confirm that this node is still the leader. It is required unless this node will
 	// always be the group's only voter.
@@ -178,8 +182,8 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	return n, nil
 }
 
-// Timers holds the Raft timeouts of a group. They are long, because an overloaded host would miss short ones and
-// start needless elections.
+// Timers holds the Raft timeouts of a group. The values that this package chooses are a second or more for elections
+// (see TimersFor), because an overloaded host would miss shorter ones and start needless elections.
 type Timers struct {
 	Heartbeat time.Duration // time without a leader's message until a follower campaigns
 	Election  time.Duration
@@ -187,8 +191,8 @@ type Timers struct {
 	Commit    time.Duration // time until an idle leader resends its commit index
 }
 
-// singleVoterTimers returns the default timers. They are meant for a group with a single voter, where the values hardly
-// matter.
+// singleVoterTimers returns the timers to use if Options.Timers is not set. They are meant for a group with a single
+// voter. Such a group has no competing candidates, so the values hardly matter.
 func singleVoterTimers() Timers {
 	return Timers{
 		Heartbeat: 2 * time.Second, Election: 2 * time.Second,
@@ -208,11 +212,13 @@ const heartbeatPerGroup = 10 * time.Millisecond
 // with fixed timers, the cost of idle groups would grow with their number. Long timers rarely delay anything:
 // core/replication/election replaces a failed leader before they fire, and Advance tells followers of commits at once.
 //
-// The argument must not include the groups that splits created later. All nodes must use the same timers, no matter
-// when they started: a follower with short timers would time out between the heartbeats of a leader with long timers.
+// Pass the initial number of groups, even if splits have added more since. All nodes must use the same timers, no
+// matter when they started: a follower with short timers would time out between the heartbeats of a leader with long
+// timers.
 //
-// Leaving those groups out adds few heartbeats per node. Either the cluster has grown, and its groups are spread over
-// more nodes, or the groups are so large that each node has only a few.
+// So the timers do not grow with splits, and each split adds heartbeats. A node still gets few of them, because groups
+// are split for one of two reasons. Either the cluster has grown, and the groups are spread over more nodes. Or the
+// groups are so large that each node has only a few.
 func TimersFor(groups int) Timers {
 	heartbeat := max(1200*time.Millisecond, time.Duration(groups)*heartbeatPerGroup)
 	return Timers{
@@ -221,7 +227,7 @@ func TimersFor(groups int) Timers {
 	}
 }
 
-// Contact returns the longest time that a follower normally waits for its leader's next heartbeat. The leader waits at
-// most a fifth of t.Heartbeat between two heartbeats. Contact adds a margin, because a heartbeat may queue behind those
-// of other groups.
+// Contact returns the longest gap that a follower normally sees between two heartbeats of a healthy leader. It is much
+// shorter than t.Heartbeat, which is the follower's timeout: the leader sends at least five heartbeats in that time.
+// Contact adds a margin, because a heartbeat may queue behind those of other groups.
 func (t Timers) Contact() time.Duration { return t.Heartbeat/5 + 250*time.Millisecond }

@@ -19,9 +19,12 @@ import (
 // has applied the log up to that position may serve a linearizable read (Raft thesis 6.4). If this node is not the
 // leader, ReadIndex returns group.ErrNoLeader.
 //
-// A majority must confirm that this node still leads, by showing that it has not voted in a later term. This node
-// checks that for itself. For the follower, the term in its request is the proof. With three voters, these two are
-// already a majority, so no other node is asked (see TryReadIndex).
+// A majority of the voters must confirm that this node still leads. A voter does so by showing that it has not reached
+// a later term. Two voters can do that without a further message:
+//   - This node checks its own term.
+//   - The follower has sent its term in the request.
+//
+// With three voters, these two are already a majority, so no other node is asked (see TryReadIndex).
 func (e *Engine) ReadIndex(ctx context.Context, voter string, term uint64) (group.Position, error) {
 	p, leads := e.Position()
 	if !leads || term > p.Term {
@@ -57,9 +60,11 @@ func (e *Engine) TryReadIndex(voter string, term uint64) (p group.Position, ok b
 // term again at the end.
 //
 // The read index is the index of the last committed entry with commands, even if this node has not applied that entry
-// yet. A follower may have applied it already and shown it to readers, so later reads must see it too. Entries are
-// proposed one at a time (see Engine.proposalSlot). So the read index is either the applied index, or the index of the
-// one entry in flight.
+// yet. A follower may already have applied the entry and shown it to a client. Every read that starts after that must
+// see the entry too, on any node.
+//
+// Entries are proposed one at a time (see Engine.proposalSlot). So the read index is either the applied index, or the
+// index of the one entry in flight.
 func (e *Engine) Position() (p group.Position, leads bool) {
 	p.Term = e.leadership.term()
 	applied, stored := e.progress.appliedAndStored()
@@ -86,21 +91,22 @@ func (e *Engine) LogEnd() End {
 // CurrentTerm returns the newest term that this node knows of, even if that term has no leader.
 func (e *Engine) CurrentTerm() uint64 { return e.raft.CurrentTerm() }
 
-// Idle reports whether the leader's log ends at the commit index in p, so that no entry is in flight. Followers
-// normally learn the commit index along with the next entry. An idle leader has no such entry, and so sends a commit
-// notice.
+// Idle reports whether the leader's log ends at the commit index in p, so that no entry is in flight.
+//
+// An idle leader must send a commit notice. Followers normally learn the commit index from the request that carries the
+// next entry, but an idle leader has no next entry to send.
 func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Commit }
 
 // Applied returns the applied index: the log index of the last entry with commands that this replica has applied.
 func (e *Engine) Applied() uint64 { return e.progress.get() }
 
-// Published reports which log entries have had their events passed to the group.Observer. All three results are log
-// indexes. The observer has received the events of every entry in (restored, applied]. It may have received those of
-// entries in (applied, begun], and has received none of later entries.
-//   - restored is the applied index of the last snapshot that replaced the state. The entries in that snapshot produced
-//     no events on this node.
-//   - begun is the last entry that this node has begun to apply.
-//   - applied is the last entry that this node has finished applying.
+// Published reports which log entries have had their events passed to the group.Observer. It returns three log indexes:
+//   - restored is the applied index of the last snapshot that replaced the state. Installing a snapshot produces no
+//     events, so the observer may have missed those of entries up to this index.
+//   - applied is the last entry that this node has finished applying. The observer has received the events of all
+//     entries in (restored, applied].
+//   - begun is the last entry that this node has begun to apply. The observer may have received the events of entries
+//     in (applied, begun], but none of later entries.
 func (e *Engine) Published() (restored, begun, applied uint64) {
 	applied = e.progress.get() // read first, so that if a snapshot set this index, restored includes that snapshot
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
@@ -257,9 +263,8 @@ type pendingCommit struct {
 	delay  time.Duration // until the next retry; 0 while none is scheduled
 }
 
-// initialRetryDelay is the delay before the first retry in LeadFirst, retryCommit and keepCorrecting. The last two
-// double the delay after each failure, up to Timers.Commit. That is the interval at which Raft itself resends the
-// commit index.
+// initialRetryDelay is the delay before the first retry in LeadFirst, retryCommit and keepCorrecting. retryCommit and
+// keepCorrecting double the delay after each failure, up to Timers.Commit.
 const initialRetryDelay = 2 * time.Millisecond
 
 // Advance passes the leader's commit position to this node's Raft as an empty AppendEntries request, which Raft

@@ -65,12 +65,15 @@ func releasedAt(stable raft.StableStore) (at End, err error) {
 	return End{binary.BigEndian.Uint64(value), binary.BigEndian.Uint64(value[8:])}, nil
 }
 
-// Clear deletes all entries of a log that is not open. Call it before deleting the snapshots, because a log without
-// its preceding snapshot cannot be opened.
+// Clear deletes all entries of a log that no Engine is using. Call it before deleting the replica's snapshots. In the
+// other order, a crash in between would leave a log without the snapshot that precedes it, and the replica could not be
+// opened.
 func Clear(logs raft.LogStore) error { return clearLog(logs) }
 
-// Forget drops the replica of a group that cannot be opened, and so has no Engine on which to call Release. It stores
-// the replica's last entry as the release position, unless a later one is stored. It then deletes the log, like Clear.
+// Forget drops a replica that cannot be opened. Release is of no use then, because it needs an open Engine.
+//
+// Forget stores the replica's last entry as the release position, unless a later position is already stored. It then
+// deletes the log, like Clear.
 func Forget(o *Options) error {
 	at, err := releasedAt(o.Stable)
 	if err != nil {
@@ -98,8 +101,8 @@ var (
 //   - Ready fails only because this replica's log has not reached the release position, and the candidate's log has
 //     reached it. Such a candidate has the entries that this node dropped.
 //
-// mayVote runs on Raft's main loop. If the candidate is another node, observeCandidate has already stored the vote
-// request in e.candidate.
+// The second case applies only to a vote for another node. mayVote finds the end of that node's log in e.candidate,
+// where observeCandidate has stored the vote request. Both functions run on Raft's main loop.
 func (e *Engine) mayVote(term uint64) error {
 	err := e.Ready()
 	c := &e.candidate
@@ -136,7 +139,11 @@ func (e *Engine) Ready() error {
 }
 
 // releasedEnd returns the release position, or the zero End if there is none. The position is loaded from the stable
-// store at startup. An empty replica can also get one later (see recordLeaderLogEnd).
+// store at startup.
+//
+// An empty replica also records one when a leader first contacts it: the end of that leader's log. The node may have
+// lost its disk, and with it entries that it had acknowledged. So it must not vote for a candidate whose log ends
+// earlier (see recordLeaderLogEnd).
 func (e *Engine) releasedEnd() (at End) {
 	if p := e.released.Load(); p != nil {
 		at = *p
@@ -144,8 +151,9 @@ func (e *Engine) releasedEnd() (at End) {
 	return at
 }
 
-// openVoteStore returns the stable store for Raft. If this node has dropped an earlier replica of the group,
-// openVoteStore also loads the release position, and raises the stored term to at least that position's term.
+// openVoteStore returns the stable store for Raft, and loads the release position if there is one. If the stored term
+// is below that position's term, openVoteStore raises it. Raft then rejects leaders of earlier terms, which may not
+// know that this node has dropped its replica.
 func (e *Engine) openVoteStore() (*voteStore, error) {
 	stable := e.options.Stable
 	at, err := releasedAt(stable)
@@ -165,8 +173,8 @@ func (e *Engine) openVoteStore() (*voteStore, error) {
 	return &voteStore{StableStore: stable, engine: e}, nil
 }
 
-// Released reports whether a group's stable store has a release position, that is, whether the node has dropped a
-// replica of the group.
+// Released reports whether a group's stable store has a release position. It has one if the node has dropped a replica
+// of the group, or if a leader has contacted the node's replica while that was empty (see releasedEnd).
 func Released(stable raft.StableStore) (bool, error) {
 	at, err := releasedAt(stable)
 	return at != (End{}), err
@@ -198,10 +206,12 @@ func lastEntry(logs raft.LogStore, snapshots raft.SnapshotStore) (end raft.Log, 
 	return end, false, err
 }
 
-// LogEnd is like Engine.LogEnd, but for a group that is not open. It returns this node's current term, read from the
-// stable store, and the index of the last stored entry. For the child of a split, the index is at least that of the
-// split (see firstKey). If the node's release position is later than that, LogEnd returns the release position instead.
-// o.Snapshots may be nil.
+// LogEnd is like Engine.LogEnd, but for a group that is not open. o.Snapshots may be nil. The result consists of:
+//   - Term: this node's current term, from the stable store. It may be later than the term of the last entry.
+//   - Index: the index of the last stored entry. For the child of a split, it is at least the log index of the split
+//     (see firstKey).
+//
+// If the node's release position is later than this pair, LogEnd returns the release position instead.
 func LogEnd(o *Options) (known End, err error) {
 	if known.Term, err = stableUint64(o.Stable, termKey); err != nil {
 		return known, err

@@ -171,8 +171,8 @@ func (m *machine) drop(index uint64) {
 // Heal reports whether the replica's stream index needs a repair. It does not repair the index itself: a repair runs
 // only when Raft delivers a committed log entry. So if Heal returns true, the caller should propose a command.
 //
-// Heal has one side effect. If this node is the leader and its repair has failed, Heal starts a leadership transfer, so
-// that an intact replica can lead.
+// A replica whose repair has failed skips committed entries, and cannot serve (see machine.drop). If such a replica is
+// still Raft's leader, Heal also starts a leadership transfer, so that an intact replica can lead.
 func (e *Engine) Heal() (damaged bool) {
 	dropping := e.dropping.Load()
 	if dropping && e.raft.State() == raft.Leader {
@@ -219,8 +219,9 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 // index tables, or because a reader finds more damage meanwhile.
 const rebuildAttempts = 3
 
-// rebuildIndex replaces the damaged index tables with new ones, built from the stream entries of the group's
-// checkpoint.
+// rebuildIndex replaces the damaged index tables with new ones. It builds them from the stream entries of the group's
+// checkpoint, and from the intact tables that are newer than the damaged ones. It fails if that does not give exactly
+// the entries of the original index, for example because the checkpoint is too old.
 func (m *machine) rebuildIndex() error {
 	e := m.engine
 	frozen := e.replica.Freeze()

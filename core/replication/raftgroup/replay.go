@@ -91,8 +91,11 @@ func ReplayWith(
 	return r, damage
 }
 
-// replayLog applies the log entries that r does not include yet, which are those after r.End. At the first unreadable
-// entry, it stops, and returns r together with the error. It returns nil instead of r if there is no usable state.
+// replayLog applies the log entries after r.End to r, and returns r.
+//
+// If an entry cannot be read, replayLog returns both the error and r, which holds the state before that entry. With an
+// error that leaves no usable state, it returns nil instead of r. Examples are an empty replica, and an entry that
+// cannot be applied.
 func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, error) {
 	last, err := logs.LastIndex()
 	if err != nil {
@@ -117,7 +120,9 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 }
 
 // replayBase returns the state from which the replay starts. That is the newest snapshot if there is one, otherwise the
-// initial state in child, and otherwise an empty state. The second result is child if that was used, and nil otherwise.
+// initial state in child, and otherwise an empty state.
+//
+// The second result is child if the state came from it, and nil otherwise. stream.NewSalvage needs to know that.
 func replayBase(
 	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {

@@ -89,7 +89,8 @@ func (s sink) Close() error { return s.Commit() }
 func (s sink) Cancel() error { return s.Abort() }
 
 // snapshotStore wraps the snapshot store that Raft uses, and adds three things:
-//   - It keeps the error of the last Open call, because Raft only logs that error and does not return it.
+//   - It keeps the error of the last Open call, so that Engine.start can report why Raft failed to start. Raft itself
+//     only logs that error.
 //   - It counts how often a snapshot is sent, to detect a stuck follower (see renew).
 //   - It validates snapshots that arrive from the leader (see incomingSnapshot).
 type snapshotStore struct {
@@ -134,10 +135,12 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 // sign is that the leader has sent that snapshot more times than it has followers. The send that is in progress still
 // uses the old snapshot.
 //
-// A follower is stuck if both of the following hold. It can then neither install the leader's snapshot, nor append the
-// entries after that snapshot.
-//   - The follower already has a later snapshot, from a former leader.
-//   - The follower's log no longer has the last entry that the leader's snapshot covers.
+// A follower gets stuck like this:
+//  1. It already has a later snapshot, from a former leader. So it does not install this leader's snapshot.
+//  2. The leader goes on to send the entries after its own snapshot. That request names the snapshot's last entry as
+//     the previous entry.
+//  3. The follower's log no longer has that entry, so the follower rejects the request. The leader then sends the same
+//     snapshot again.
 //
 // New snapshots resolve this, because eventually one of them is at least as recent as the follower's.
 func (w *snapshotStore) renew(id string) {
@@ -206,8 +209,9 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	}, nil
 }
 
-// holds reports whether this replica already has all entries up to the one with the given index and term, in its log or
-// in its newest snapshot. It runs on Raft's main loop, so no entry is appended concurrently.
+// holds reports whether a snapshot from the leader is redundant, because this replica already has all of its entries
+// (see heldError). index and term identify the snapshot's last entry. The replica may have the entries in its log, or
+// in its own snapshot, newest[0]. holds runs on Raft's main loop, so no entry is appended concurrently.
 func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) bool {
 	var entry raft.Log
 	if w.tail.GetLog(index, &entry) == nil {
@@ -218,9 +222,10 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 
 // incomingSnapshot is the sink to which Raft writes a snapshot. Despite its name, it handles this node's own snapshots
 // as well as the leader's:
-//   - A snapshot that this node takes itself is written unchanged. For this kind, stateSnapshot.Persist sets
-//     incomingSnapshot.own to true.
-//   - A snapshot from the leader is decoded as it arrives. Close then stores it as a local snapshot.
+//   - A snapshot that this node takes itself is written unchanged. stateSnapshot.Persist tells the sink that this is
+//     the case, by setting the field "own".
+//   - A snapshot from the leader is in the portable form. The sink decodes it as it arrives, and Close stores the
+//     decoded state in the local form.
 type incomingSnapshot struct {
 	raft.SnapshotSink
 	last     raft.Log // the last entry that the snapshot covers

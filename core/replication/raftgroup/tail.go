@@ -13,11 +13,11 @@ import (
 	"ursula/core/replication/group"
 )
 
-// tailLog is a log store that keeps Raft safe while the last log index that Raft has cached is wrong. That happens in
-// two cases:
+// tailLog wraps the log store to keep Raft safe when Raft is wrong about where its log ends. Raft caches the index of
+// its last entry, and does not update that cache when it deletes entries. The cached index stays wrong in two cases:
 //   - Raft deleted conflicting entries from the end of the log, and then failed to store the leader's entries in their
 //     place.
-//   - Raft installed a snapshot over a conflicting log that reached the snapshot's index.
+//   - Raft installed a snapshot, and deleted a conflicting log that ended at or after the snapshot's index.
 //
 // In both cases, tailLog records the index after the real end of the log as the truncation point (truncatedAt). Until
 // Engine.correct has fixed the cached index, tailLog hides all entries from that point on, even if some are stored. It
@@ -68,9 +68,9 @@ func (l *tailLog) LastIndex() (uint64, error) {
 // GetLog implements raft.LogStore. It can also return the entry just before the log, which is the last entry of the
 // snapshot. That entry is usually a placeholder with only an index and a term (see snapshotEntry).
 //
-// A follower's Raft needs that entry to validate an AppendEntries request that continues right after the snapshot. Raft
-// consults the snapshot only if no entry follows it. Otherwise Raft looks for the entry in the log. So without the
-// placeholder, Raft would reject such requests forever.
+// A follower needs that entry when a leader sends the entries that directly follow the snapshot. The request names it
+// as the previous entry, and Raft compares the terms. Raft takes the term from the snapshot only while the follower's
+// log has no later entry. Otherwise it calls GetLog, and if that failed, it would reject the request on every retry.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
 	if l.visible(index) {
@@ -136,12 +136,12 @@ func (l *tailLog) DeleteRange(from, to uint64) error {
 	return failed
 }
 
-// deleteLimit returns the last index that DeleteRange must delete when Raft asks for the range [from, to]. Whether it
-// extends the range depends on what Raft is doing:
+// deleteLimit returns the last index that DeleteRange must delete when Raft asks for the range [from, to]. The result
+// depends on what Raft is doing:
 //   - Raft deletes the end of the log, or a whole log that a snapshot replaces. The range is extended to the last
 //     stored entry, because a failed write may have left entries that Raft does not know of.
 //   - Raft deletes the start of the log to compact it. The range is never extended, even if it covers all entries that
-//     Raft knows.
+//     Raft knows. Compaction runs concurrently with appends, so an entry after the range may be new and valid.
 func (l *tailLog) deleteLimit(from, to uint64) (uint64, error) {
 	first, err := l.LogStore.FirstIndex()
 	if err != nil {
@@ -183,8 +183,8 @@ func (l *tailLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.L
 
 // prepareAppend checks that an entry at index would continue the log without a gap, and returns an error otherwise.
 //
-// It also finishes a deletion that failed earlier. When a snapshot replaces the log, the old entries may remain because
-// the disk is full. prepareAppend deletes them before the first new entry is stored.
+// It also finishes a deletion that failed earlier. When a snapshot replaces the log, deleting the old entries can fail
+// on a full disk. prepareAppend then deletes them before the first new entry is stored.
 func (l *tailLog) prepareAppend(index uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
@@ -295,8 +295,8 @@ func (l *tailLog) startCorrection(start func()) {
 	}
 }
 
-// open must be called once Raft has started. Until then, Engine.correct does nothing. If the last index that Raft has
-// cached is already wrong, open starts the correction.
+// open allows corrections of Raft's cached last index (see Engine.correct). Call it once Raft has started, because a
+// correction is a request to Raft. If the cached index became wrong during the start, open starts the correction.
 func (l *tailLog) open() {
 	l.mu.Lock()
 	l.correcting = false
@@ -307,7 +307,8 @@ func (l *tailLog) open() {
 	}
 }
 
-// close keeps Engine.correct from starting any more goroutines.
+// close prevents further corrections of Raft's cached last index: Engine.correct no longer starts its goroutine. It
+// does not stop a correction that is running, and does not close the underlying store.
 func (l *tailLog) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -332,9 +333,13 @@ func (l *tailLog) end() (raft.Log, error) {
 	return end, err
 }
 
-// applyCorrection handles the StoreLogs call that Raft makes for the request from rpcInjector.logEnd. If the call
-// succeeds, Raft caches the entry "end" as the last one of the log. So applyCorrection fails unless that entry is still
-// the last one. On success, it clears the truncation point. It runs on Raft's main loop, so no write is concurrent.
+// applyCorrection is the last step in correcting Raft's cached last index. Engine.correctOnce has injected an
+// AppendEntries request whose last entry is "end" (see rpcInjector.logEnd). Raft passes the request's entries to
+// StoreLogs, which calls applyCorrection instead of storing them. This runs on Raft's main loop, so no write is
+// concurrent.
+//
+// If applyCorrection returns nil, Raft caches "end" as the last entry of the log. So it returns an error unless that
+// entry is still the last one. On success, it clears the truncation point.
 //
 // A failed write may have left entries from the truncation point on. tailLog now stops hiding them. That is harmless:
 // they are beyond Raft's corrected last index, so Raft ignores them, and later overwrites them.

@@ -21,8 +21,9 @@ func (c *chunk) end() uint64 { return c.start + uint64(len(c.data)) }
 // size is the memory that the chunk occupies, in bytes.
 func (c *chunk) size() int { return cap(c.data) + 4*cap(c.ends) }
 
-// sparse reports whether more than an eighth of the chunk's capacity is unused. Bytes before the given position count
-// as unused.
+// sparse reports whether more than an eighth of the chunk's capacity is unused, which makes it worth copying to a
+// smaller chunk. from is the stream position of the buffer's first byte. The chunk's bytes before it were dropped, and
+// count as unused.
 func (c *chunk) sparse(from uint64) bool {
 	used := int(c.end() - max(from, c.start))
 	return cap(c.data)-used > cap(c.data)/8

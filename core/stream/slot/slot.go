@@ -5,12 +5,13 @@
 // new group. The hash and the number of slots are part of the data format: if they changed after a cluster was created,
 // its streams would no longer be found.
 //
-// The package knows nothing of streams. The only group numbers that it knows are those of the initial groups.
+// The package knows nothing of streams, or of the groups that splits create. A Share names only the initial group from
+// which its slots come, not the group that owns them now.
 package slot
 
 import "github.com/cespare/xxhash/v2"
 
-// aboutSlots is the minimum number of slots in a cluster.
+// aboutSlots is the approximate number of slots in a cluster. Count rounds it up to get the exact number.
 const aboutSlots = 1 << 16
 
 // Count returns the number of slots in a cluster with the given number of initial groups. It is a multiple of groups,

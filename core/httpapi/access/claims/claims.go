@@ -87,8 +87,8 @@ func (s Set) Text(name string) (string, bool) {
 	return "", false
 }
 
-// isScope reports whether a claim is a list with spaces between its values: "scope" of RFC 8693,
-// or "scp" of Microsoft Entra.
+// isScope reports whether the named claim holds OAuth scopes, which may be written as one string with spaces between
+// them. These claims are "scope" (RFC 8693) and "scp" (Microsoft Entra).
 func isScope(name string) bool { return name == "scope" || name == "scp" }
 
 func words(text string) []string {

@@ -188,7 +188,8 @@ func (all entries) refund(now time.Time) {
 	}
 }
 
-// acquire charges a request to a budget. If the budget is exhausted, it returns how long to wait instead.
+// acquire charges a request to the account's budget, and returns the charge and a zero duration. If the budget's limit
+// on concurrency or rate is reached, it charges nothing, and returns how long the client should wait before it retries.
 func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 	s.Lock()
 	defer s.Unlock()
@@ -266,8 +267,8 @@ type limitRule struct {
 }
 
 // limitRules maps each [[limit]] rule of the current policy file to the limitRule under which its usage is recorded. A
-// reload parses the file again, so all keys change. A rule that is still in the file keeps its value, and thus its
-// recorded usage.
+// reload parses the file again, and so creates a new *policy.Limit for every rule. If the rule was also in the old
+// file, that new pointer maps to the old limitRule, which preserves the recorded usage.
 type limitRules map[*policy.Limit]*limitRule
 
 func selectorOf(l *policy.Limit) string {

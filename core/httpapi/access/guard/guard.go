@@ -235,8 +235,8 @@ func hasWakeToken(r *http.Request, name string) bool {
 // client's limits. Later calls authorize other names in the same request, such as a fork's source or a subscription's
 // streams.
 //
-// The guard does not remember earlier calls. It recognizes the first call by its operation, which is the main operation
-// of the HTTP method, such as Create for a PUT.
+// The guard does not remember earlier calls. It infers the answer from op and the HTTP method. For example, a PUT that
+// creates a fork is checked for Create and then for Read of the source, so only Create counts as first.
 func isFirstCheck(r *http.Request, op access.Operation) bool {
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:

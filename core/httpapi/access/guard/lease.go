@@ -64,8 +64,8 @@ type leases struct {
 	armed bool // a sweep is due or running
 }
 
-// watch returns the value of access.Grant.Watch for a read. Calling that function starts to track the read. s is the
-// guard's state at the time when the read was allowed.
+// watch returns the function for access.Grant.Watch, given the permit of a read. When the handler calls that function,
+// ls starts to track the read. s is the guard's state at the time when the read was allowed.
 func (ls *leases) watch(s *state, p permit) func(live bool, revoked func()) (stop func()) {
 	generation := s.generation
 	return func(live bool, revoked func()) func() {

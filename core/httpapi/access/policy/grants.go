@@ -52,9 +52,9 @@ type Grants struct {
 // Decide returns nil if the principal may perform op on the named resource. The arguments are those of
 // access.Policy.Allow.
 //
-// If the principal has some other permission on the stream, it may know that the stream exists, and the error is
-// access.ErrDenied. Otherwise the error is access.ErrHidden. Create, ReadAll and Manage never get ErrHidden, because
-// their refusal reveals nothing about any stream.
+// The error depends on whether the principal may know that the stream exists. It may if it has some other permission on
+// the stream, and the error is then access.ErrDenied. Otherwise the error is access.ErrHidden. A refused Create,
+// ReadAll or Manage always gets ErrDenied, because that refusal reveals nothing about any stream.
 func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {
 	case access.Administer:

@@ -16,7 +16,7 @@ import (
 	"ursula/core/httpapi/access"
 )
 
-// Rules are the content of a policy file. They do not change.
+// Rules are the parsed content of a policy file. A Rules value is immutable.
 type Rules struct {
 	public []grant
 	allow  []allowRule

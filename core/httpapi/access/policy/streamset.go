@@ -156,9 +156,9 @@ func cutVariable(pattern string) (variable, rest string) {
 	return pattern[:end], pattern[end:]
 }
 
-// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. Such
-// a pattern does not make the policy file invalid, and causes only a warning. Its variable is then not expanded but
-// matched as literal text, as in release 0.2.
+// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. The
+// error is shown only as a warning, and the policy file stays valid. The pattern's variable is then matched as literal
+// text, as it was in release 0.2.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {
@@ -171,8 +171,8 @@ func checkIDPattern(pattern string) error {
 }
 
 // resolveIDPattern expands a pattern for subscription ids, such as "{subject}:*", with the principal's value for the
-// variable. It returns false if that value is missing or unsafe to insert, for example because it contains the
-// separator that follows the variable.
+// variable. It returns false if that value is missing or unsafe to insert. In this example, a value with ":" is unsafe:
+// the subject "a:b" would get ids that belong to the subject "a".
 func resolveIDPattern(pattern string, who *Principal) (string, bool) {
 	variable, rest := cutVariable(pattern)
 	if variable == "" || checkIDPattern(pattern) != nil {

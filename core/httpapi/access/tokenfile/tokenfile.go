@@ -21,7 +21,7 @@ import (
 // with every entry.
 const maxTokens = 10_000
 
-// Entry is a token in a file.
+// Entry is one [[token]] table of a token file. It has the token's hash, and not the token itself.
 type Entry struct {
 	Subject string    `toml:"subject"`
 	SHA256  string    `toml:"sha256"` // in hexadecimal digits
