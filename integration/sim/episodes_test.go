@@ -31,7 +31,11 @@ func (c *Cluster) InjectFaults(ctx context.Context, w witness) {
 	c.injecting.Store(true)
 	defer c.injecting.Store(false)
 	r := c.Plan.Rand("faults")
-	coarse, fine := c.chooseFaults(faults(), pick(r, 1, 2, 3, 4, 6)), c.chooseFaults(callFaults(), pick(r, 1, 2, 2, 3, 4))
+	lasting, single := pick(r, 1, 2, 3, 4, 6), pick(r, 1, 2, 2, 3, 4)
+	if c.Plan.Steady { // more requests are in flight for the faults of single calls to strike
+		single += 2
+	}
+	coarse, fine := c.chooseFaults(faults(), lasting), c.chooseFaults(callFaults(), single)
 	for sleep(ctx, between(r, 300*time.Millisecond, 15*time.Second)) && !c.Failed() {
 		resume := c.Quiet()
 		w.disturb("faults", true)

@@ -134,6 +134,7 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	if r.end.IsZero() {
 		r.end = time.Now().Add(retryTimeout)
 	}
+	buggify.Delay("forward: before a request is resent")
 	t := time.NewTimer(retryDelay)
 	defer t.Stop()
 	select {

@@ -98,15 +98,15 @@ func (n *notebook) complete(o *linear.Op, reply wire.Reply, err error) {
 
 // call sends a request with a timeout. A cluster that has been healthy for some time must answer it.
 func (p *person) call(ctx context.Context, node int, what string, send request) (wire.Reply, error) {
-	limit := timeout
-	if p.world.notes.settled() {
+	limit, settled := timeout, p.world.notes.settled()
+	if settled {
 		limit = max(limit, p.world.slowest)
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	reply, err := send(limited, p.world.nodes[node-1])
 	failed := reply.Unsure() && !(p.heavy && pushedBack(reply)) || errors.Is(err, context.DeadlineExceeded)
-	if failed && ctx.Err() == nil && p.world.notes.settled() {
+	if failed && ctx.Err() == nil && settled && p.world.notes.settled() {
 		p.world.notes.surprise("unavailable: %s at node %d, without a fault for %v: %v, %v", what, node, recovery, reply, err)
 	}
 	return reply, err
