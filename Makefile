@@ -103,12 +103,13 @@ $(DIST_PROGRAMS): $(CURDIR)/bin/linux-%:
 check: ## lint, and run the unit tests with fewer random seeds: before each commit
 	@MAKE=$(MAKE) integration/stages.sh lint test-short
 
-# Tests with real deadlines (the server's, and those on processes) do not run beside stages that keep all CPUs busy.
+# Tests on real processes have deadlines, and leave a third of the CPU time idle. Stages without deadlines use that time
+# at the lowest priority.
 .PHONY: test
 test: ## install what is missing, run all tests, and print a summary
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools helm-tools node-modules python-modules' -- \
-	    test-modules test-production 'lint test-monitoring test-recovery test-dist' 'test-sim lint-new' -- \
-	    'test-unit test-race' -- test-e2e 'test-server-race test-e2e-race'
+	    'test-race test-unit' test-modules test-production 'test-monitoring test-recovery test-dist' -- \
+	    test-e2e 'test-server-race test-e2e-race' 'idle: test-sim' 'idle: lint lint-new'
 
 .PHONY: test-long
 test-long: ## all repetitions, deployments and architectures, large tests under the race detector, and fuzzing: before a release

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # stages.sh LANE... [-- LANE...]... runs make targets, all of them even if one fails, and ends with
 # a table of results and the output of the failed tests. A lane is a list of targets that run in
-# order. Lanes run side by side; "--" waits for those before it.
+# order. Lanes run side by side; "--" waits for those before it. A lane that begins with "idle:" gets
+# only the CPU time that the others leave.
 set -uo pipefail
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
@@ -21,10 +22,10 @@ complaints() {
     ' "$1" | tail -n 60
 }
 
-# run runs one target, and prints its output in one piece.
+# run runs one target, and prints its output in one piece. Further arguments are put before the command.
 run() {
     local verdict=ok TIMEFORMAT='%0R %0U %0S' wall user system
-    { time "${MAKE:-make}" --no-print-directory "$1" >"$logs/$1" 2>&1; } 2>"$logs/$1.time" || verdict=FAILED
+    { time "${@:2}" "${MAKE:-make}" --no-print-directory "$1" >"$logs/$1" 2>&1; } 2>"$logs/$1.time" || verdict=FAILED
     read -r wall user system <"$logs/$1.time"
     printf '\n== %s\n%s\n' "$1" "$(<"$logs/$1")"
     printf '%-18s %-6s %4d s, CPU %4d s\n' "$1" "$verdict" "$wall" $((user + system)) >>"$logs/summary"
@@ -45,8 +46,14 @@ for lane in "$@"; do
         continue
     fi
     read -ra targets <<<"$lane"
+    priority=(env)
+    if [[ ${targets[0]} == idle: ]]; then
+        targets=("${targets[@]:1}")
+        priority=(nice -n 19)
+        if chrt --idle 0 true 2>/dev/null; then priority+=(chrt --idle 0); fi # Linux only
+    fi
     stages=$((stages + ${#targets[@]}))
-    (for target in "${targets[@]}"; do run "$target"; done) </dev/null &
+    (for target in "${targets[@]}"; do run "$target" "${priority[@]}"; done) </dev/null &
 done
 wait
 
