@@ -201,7 +201,8 @@ func (l *load) add(delta amounts, sign float64) {
 }
 
 // cost returns how much the sum of a node's squared deviations changes if delta is added to its load (sign 1) or
-// removed from it (sign -1). The sum has one term for each kind of load. A negative cost is an improvement.
+// removed from it (sign -1). A deviation is the difference between the node's load and its fair share, and there is one
+// for each kind of load. A negative cost is an improvement.
 func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	for kind := range delta {
 		by := sign * delta[kind] / l.unit(kind)

@@ -111,10 +111,10 @@ func (r *liveReader) hangUp() {
 	r.timer.Reset(0)
 }
 
-// revoke ends the reader after the client's permission is revoked, or its slot is evicted. It is called repeatedly
-// until the reader has ended (see access.Grant.Watch). The first call makes the timer fire, so that the reader ends
-// cleanly between two events. If there is another call, the reader is presumably blocked in a send to a slow client, so
-// revoke interrupts that send.
+// revoke ends the reader after the client's permission is revoked, or to make room for another client's reader. It is
+// called repeatedly until the reader has ended (see access.Grant.Watch). The first call makes the timer fire, so that
+// the reader ends cleanly between two events. If there is another call, the reader is presumably blocked in a send to a
+// slow client, so revoke interrupts that send.
 func (r *liveReader) revoke() {
 	if !r.revoked.Swap(true) {
 		r.timer.Reset(0)

@@ -118,14 +118,15 @@ const AllOffsets = math.MaxUint64
 // take their positions, but must not get their offsets, which clients may still hold.
 //
 // An offset consists of a position and an incarnation. So Renew gives each stream a new incarnation, which is used only
-// in the offsets of bytes that are appended from now on. Offsets up to the stream's tail stay valid.
+// in the offsets of bytes that are appended from now on. Offsets up to the stream's tail stay valid, except
+// as unsureFrom says.
 //
 // The new incarnations, and those of streams that are created later, are above floor. No earlier cluster has used such
 // an incarnation (see IncarnationFloor).
 //
-// unsureFrom lists the streams whose last bytes the original cluster may never have committed. It maps each stream to
-// the position at which those bytes start. Those bytes get new offsets too, because clients of the original cluster may
-// have seen other bytes at the same positions.
+// A state that is recovered from a node's log can include a last entry that the original cluster never committed.
+// unsureFrom lists the streams that such an entry appended to, with the position at which its bytes start. Those bytes
+// get new offsets too, because clients of the original cluster may have seen other bytes at the same positions.
 func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
 	m.update(func(*state) bool { return true }, func(s *state) {

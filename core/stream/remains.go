@@ -42,8 +42,8 @@ func (r *Remains) mayLack(key []byte) bool {
 // names converts the bounds of g from index keys to stream names. An empty name means that the range of names is open
 // at that end.
 //
-// ok is false if g cannot contain any stream entry. That is possible because a table also has secondary keys, which
-// only list streams, for example by deadline (see secondaryKeys).
+// ok is false if g cannot contain any stream entry. A table also has keys of other kinds, such as those that order
+// streams by deadline (see secondaryKeys). They sort apart from the keys of entries, so g can lie entirely among them.
 func (g Gap) names() (after, before Name, ok bool) {
 	if len(g.After) > 0 && g.After[0] > keyEntry || len(g.Before) > 0 && g.Before[0] < keyEntry {
 		return "", "", false

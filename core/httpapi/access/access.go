@@ -187,10 +187,11 @@ func cutToken(query string) (before, after string, found bool) {
 
 // Errors that a Policy returns.
 var (
-	// ErrDenied results in status 403: the client may know that the stream exists, but may not perform this operation.
+	// ErrDenied results in status 403: the client is allowed to know that the stream exists, but not to perform this
+	// operation.
 	ErrDenied = errors.New("not allowed")
 
-	// ErrHidden results in status 404: the client may not know whether the stream exists. So it gets the same response
+	// ErrHidden results in status 404: the client must not learn whether the stream exists. So it gets the same response
 	// as for a missing stream.
 	ErrHidden = errors.New("hidden")
 
