@@ -141,6 +141,26 @@ func (h *history) loseNodesWhileGroupsSplit() {
 	h.verifyIntact()
 }
 
+// TestAForgottenDirectoryIsReported recovers a cluster of four nodes from one directory, which lacks some groups, and
+// then from two, which have all between them.
+func TestAForgottenDirectoryIsReported(t *testing.T) {
+	t.Parallel()
+	s := shape{4, true}
+	p := s.plan(*firstSeed)
+	p.Config.Groups, p.PerNode = 8, 1
+	simulate(t, s, p, func(h *history) {
+		h.must(h.cluster.AwaitHealthy())
+		h.checkpoint()
+		dirs := h.takeDisks().of(h.cluster.Nodes()...)
+		for count, warns := range map[int]bool{1: true, 2: false} {
+			_, report, err := h.cluster.Recover(h.first, dirs[:count], "--dry-run")
+			if h.must(err); strings.Contains(report, "groups are in none of these directories") != warns {
+				h.t.Fatalf("the report for %d directories is\n%s", count, report)
+			}
+		}
+	})
+}
+
 // TestABackupIsRestoredTwice lets two histories continue from one state. They must not share offsets or ETags.
 func TestABackupIsRestoredTwice(t *testing.T) {
 	t.Parallel()

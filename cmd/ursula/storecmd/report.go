@@ -30,6 +30,10 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 		fmt.Fprintf(w, "repaired: %s is damaged, and all of its entries are recovered\n", file)
 	}
 	printLosses(w, r)
+	if r.Uncovered > 0 {
+		fmt.Fprintf(w, "warning: %d of %d groups are in none of these directories, and lack all appends after their last checkpoint. "+
+			"If other nodes have survived, pass their directories too\n", r.Uncovered, len(r.Groups))
+	}
 	if r.Kept != "" {
 		fmt.Fprintf(w, "the state that %s has now is kept as the backup %s, until you delete that\n", source, r.Kept)
 	}
@@ -53,6 +57,9 @@ func printRestored(w io.Writer, r *restore.Report, store coldstore.Description) 
 		streams, bytes = streams+g.Streams, bytes+g.Bytes
 	}
 	fmt.Fprintf(w, "\n%d streams with %d bytes are back, as of the last change of each group.", streams, bytes)
+	if r.Uncovered > 0 {
+		fmt.Fprintf(w, " %d groups may have lost acknowledged appends: see the warning above.", r.Uncovered)
+	}
 }
 
 // printNextStep says how to start the node.

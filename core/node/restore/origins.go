@@ -25,10 +25,11 @@ type origin struct {
 
 // choice is the origins of all groups.
 type choice struct {
-	origins       []origin // by group
-	discardsStore bool     // the store's newest state is not continued
-	term          uint64   // the newest that any replica knows
-	incarnation   uint64   // likewise
+	origins       []origin        // by group
+	discardsStore bool            // the store's newest state is not continued
+	term          uint64          // the newest that any replica knows
+	incarnation   uint64          // likewise
+	survived      map[uint32]bool // the groups of which a survivor has a replica; nil without survivors
 }
 
 // at returns the origin of a group, and adds the groups up to it.

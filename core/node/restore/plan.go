@@ -155,6 +155,9 @@ func (p *Plan) load(ctx context.Context, c *choice) error {
 	for g, m := range p.groups {
 		p.Groups = append(p.Groups, describe(m))
 		p.Groups[g].From = c.origins[g].name
+		if c.survived != nil && !c.survived[uint32(g)] && !m.Share().Empty() {
+			p.Uncovered++
+		}
 		if err := m.Err(); err != nil {
 			return fmt.Errorf("group %d: %w", g, err)
 		}

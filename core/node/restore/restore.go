@@ -72,6 +72,7 @@ type Report struct {
 	Groups    []Group
 	Lost      []stream.Name // forks whose source was not there yet
 	Detached  []stream.Name // such forks that keep their own bytes, as trimmed streams
+	Uncovered int           // groups of a recovery that no survivor has, and that so end at their last checkpoint
 	Deleted   int           // streams that the heartbeat lists as deleted after their checkpoint
 	Repaired  []string      // damaged index tables and documents of the manifest that have cost nothing
 	Losses    []error       // what only Options.Partial accepts

@@ -31,12 +31,13 @@ func (p *Plan) chooseReplicas(ctx context.Context, c *choice) error {
 		return err
 	}
 	newest, terms := make(map[uint32]origin), make(map[uint32]uint64)
+	c.survived = make(map[uint32]bool)
 	for _, d := range disks {
 		p.objects.addAll(ctx, d.Survivor)
 		p.damage = append(p.damage, d.damage...)
 		maps.Copy(p.cut, d.cut)
 		for g, r := range d.replicas {
-			terms[g] = max(terms[g], r.End.Term)
+			c.survived[g], terms[g] = true, max(terms[g], r.End.Term)
 			if best := newest[g].replica; best == nil || newer(r, best) {
 				newest[g] = origin{name: d.Dir, replica: r, share: r.Machine.Share(), parent: g}
 			}
