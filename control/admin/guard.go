@@ -3,6 +3,7 @@ package admin
 import (
 	"crypto/subtle"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -106,6 +107,9 @@ func (h *handler) authorize(r *http.Request) error {
 	}
 	given, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if subtle.ConstantTimeCompare([]byte(given), []byte(secret)) != 1 {
+		if given != "" {
+			return fmt.Errorf("the secret is wrong, perhaps that of another cluster or from before a restore; %w", errSecret)
+		}
 		return errSecret
 	}
 	return nil

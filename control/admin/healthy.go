@@ -113,6 +113,12 @@ func Problems(s Status) []string {
 			problems = append(problems, "node "+m.ID+": "+p)
 		}
 	}
+	if _, member := s.Member(s.Node); !member && s.Node != "" && len(s.Members) > 0 {
+		return []string{fmt.Sprintf("node %s is not a member any more: ask another node", s.Node)}
+	}
+	if down := leaderless(s); down != "" && away(s) != "" { // Healthy names only the cause
+		problems = append([]string{down + ", so their streams are unavailable"}, problems...)
+	}
 	if ok, why := Healthy(s); !ok {
 		problems = append([]string{why}, problems...)
 	}

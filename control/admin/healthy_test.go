@@ -56,3 +56,15 @@ func TestTheCauseIsToldFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestProblemsSayWhatAnOutageMeans(t *testing.T) {
+	s := placement.Status{Members: []placement.MemberStatus{{ID: "1", Reachable: true}, {ID: "2"}}, Groups: []placement.GroupStatus{{Leader: "1"}, {}}}
+	for node, want := range map[string]string{
+		"1": "node 2 does not answer; 1 of 2 groups have no leader, so their streams are unavailable",
+		"3": "node 3 is not a member any more: ask another node",
+	} {
+		if got := strings.Join(admin.Problems(admin.Status{Node: node, Status: s}), "; "); got != want {
+			t.Errorf("at node %s: %q, want %q", node, got, want)
+		}
+	}
+}

@@ -3,7 +3,10 @@ package cluster
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"ursula/control/admin"
@@ -34,7 +37,28 @@ func (m *Member) Admin(n *node.Node) Admin {
 }
 
 // Status implements admin.Cluster.
-func (a Admin) Status() placement.Status { return a.reconciler.Status() }
+func (a Admin) Status() placement.Status {
+	s := a.reconciler.Status()
+	if m, _ := s.Member(a.self.Node); m.State == membership.Leaving && a.removed() {
+		s.Members = slices.DeleteFunc(s.Members, func(m placement.MemberStatus) bool { return m.ID == a.self.Node })
+	}
+	return s
+}
+
+// removed reports whether most other members refuse this node because their member list lacks it. A node that has left
+// learns that in no other way: the members close its connections before it can fetch the list without it. One refusal
+// proves nothing, because that member's list may be older than this node's joining.
+func (a Admin) removed() bool {
+	refusal, peers, refusing := membership.NotListed(a.self).Error(), a.links.Peers(), 0
+	for _, p := range peers {
+		if slices.ContainsFunc(p.Links, func(l transport.LinkStatus) bool {
+			return !l.Connected && errors.Is(l.LastError, transport.ErrRefused) && strings.HasSuffix(l.LastError.Error(), refusal)
+		}) {
+			refusing++
+		}
+	}
+	return refusing > len(peers)/2
+}
 
 // probeTimeout bounds the wait for a member that may be down.
 const probeTimeout = time.Second

@@ -130,6 +130,12 @@ func (o Origin) Replaces(old Origin) bool {
 // or without one. The older one may still be in use.
 func (o Origin) Continues(old Origin) bool { return old.Store != "" && o.Parent == old.Store }
 
+// NotListed returns the refusal with which members answer a node of their cluster that their member list lacks. Only its
+// text reaches that node, so the text must stay the same in every release.
+func NotListed(node Identity) error {
+	return refuse(ErrUnknown, "node %s is not a member of cluster %s: it was removed, or never added", node.Node, node.Cluster)
+}
+
 // Admit judges a node that opens a connection, or answers one. list is the
 // newest that this node knows, of version 0 when it knows none: then the cluster's
 // name is enough. The text of a refusal is made for the other side.
@@ -151,7 +157,7 @@ func Admit(list List, self, from Identity) error {
 	m, known := list.Find(from.Node)
 	switch {
 	case !known:
-		return refuse(ErrUnknown, "node %s is not a member of cluster %s: it was removed, or never added", from.Node, self.Cluster)
+		return NotListed(from)
 	case m.Disk == "":
 		return refuse(ErrDisk, "node %s is expected with an empty directory, which has not come yet: the disk %.8s has no place in cluster %s",
 			m.ID, from.Disk, self.Cluster)

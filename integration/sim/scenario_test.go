@@ -19,6 +19,7 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/control/admin"
 	"ursula/core/cold/manifest"
 	"ursula/core/node/restore"
 	"ursula/integration/wire"
@@ -486,4 +487,26 @@ func (s *scene) requireWritten() {
 			}
 		}
 	}
+}
+
+// TestANodeReportsItsOwnRemoval sends the commands to the node that leaves, as an operator on its host does. The others
+// close its connections when it has left, so it never gets the member list without it.
+func TestANodeReportsItsOwnRemoval(t *testing.T) {
+	p := scenePlan(5)
+	p.Config.Groups = 1
+	play(t, p, func(s *scene) {
+		s.must(s.AwaitHealthy())
+		removed, replaced, successor := s.Nodes()[4], s.Nodes()[3], s.AddNode()
+		list, err := s.Admin(removed).Remove(context.Background(), removed.ID)
+		s.must(err)
+		s.must(s.Await(admin.Left(removed.ID, list), removed))
+		s.must(s.Await(admin.Left(removed.ID, list), s.Nodes()[0]))
+
+		successor.SetPeers(s.Nodes()[0], successor)
+		successor.Start()
+		list, err = s.Admin(replaced).Replace(context.Background(), replaced.ID, successor.Peer())
+		s.must(err)
+		s.must(s.Await(admin.Replaced(replaced.ID, successor.ID, list), replaced))
+		s.must(s.Await(admin.Replaced(replaced.ID, successor.ID, list), successor))
+	})
 }
