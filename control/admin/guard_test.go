@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"ursula/control/admin"
@@ -73,7 +74,8 @@ func TestChangesNeedTheSecret(t *testing.T) {
 			"drain": second(stranger.Drain(t.Context(), "2")), "stop": stranger.Stop(t.Context(), "b1"),
 			"transfer": stranger.Transfer(t.Context(), 0, "2"),
 		} {
-			if status := statusOf(err); status != c.status {
+			wrong := c.known != "" && c.given != ""
+			if status := statusOf(err); status != c.status || strings.Contains(err.Error(), "the secret is wrong") != wrong {
 				t.Errorf("%+v: %s: %d, %v", c, name, status, err)
 			}
 		}
