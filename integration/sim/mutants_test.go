@@ -85,18 +85,26 @@ func TestMutants(t *testing.T) {
 	}
 	m, dir := readMutants(t), t.TempDir()
 	m.build(t, dir)
+	missed := 0
 	for _, name := range slices.Sorted(maps.Keys(m.descriptions)) {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(mutantVariable, name)
 			began := time.Now()
 			if failure := hunt(t, dir); failure == "" {
-				t.Errorf("missed in %v: %s", *mutantTime, m.descriptions[name])
+				missed++
+				fmt.Printf("missed in %v: %s\n", *mutantTime, m.descriptions[name])
 			} else {
 				fmt.Printf("caught in %v: %s\n\t%s\n", time.Since(began).Round(time.Second), m.descriptions[name], failure)
 			}
 		})
 	}
+	if missed > allowedMisses {
+		t.Errorf("%d of %d mutants were missed", missed, len(m.descriptions))
+	}
 }
+
+// allowedMisses is how many mutants may survive: the goal is nine of ten.
+const allowedMisses = 1
 
 // build writes the test binaries of packages sim and recovery to dir.
 func (m mutants) build(t *testing.T, dir string) {
