@@ -108,7 +108,8 @@ func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) err
 	return err
 }
 
-// setLeaseHolder makes a node the holder of the restart lease, unless the lease has changed since it was read.
+// setLeaseHolder gives the restart lease to a node, or frees the lease if holder is "". It does nothing if the stored
+// lease has changed since this agent last read it.
 func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) error {
 	err := a.objects.write(ctx, leaseKey, a.lease.version, Lease{Holder: holder, Heartbeat: seen.Heartbeat + 1})
 	if isConflict(err) {

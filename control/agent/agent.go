@@ -39,8 +39,8 @@ type Files interface {
 	Fetch(ctx context.Context, p Program) error
 	// Install installs a fetched binary and the settings. If sha256 is "", the current binary stays.
 	Install(sha256 string, s Settings) error
-	// Renew restarts the agent itself with the installed binary, if that differs from the binary that the agent is
-	// running. After a successful restart, the call never returns.
+	// Renew restarts the agent itself with the installed binary, if the agent is running a different binary.
+	// After a successful restart, the call never returns.
 	Renew() error
 }
 
@@ -75,7 +75,7 @@ type Options struct {
 	Files   Files
 	Service Service
 	Stop    func(context.Context) error // stops the service, and returns when the process has exited
-	Data    datadir.Dir                 // the same directory as Disk, for replacing its contents in a recovery
+	Data    datadir.Dir                 // the directory that Disk describes; a recovery replaces its contents
 	Cold    ColdStore
 	Certificates
 	FS         vfs.FS

@@ -80,7 +80,7 @@ func join(v View) *Step {
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
 		return nil
-	case v.Lease.Holder == v.Node: // held by this node's previous disk; the other agents would not replace that member meanwhile
+	case v.Lease.Holder == v.Node: // taken before this node's disk was replaced; while held, it blocks replacing the old member
 		return &Step{Do: Yield, Why: "the machine that had the restart lease is gone"}
 	case v.Identity.Disk == d.Disk:
 		return &Step{Do: Bootstrap, Why: "identity.json names this data directory"}
@@ -122,7 +122,7 @@ func release(v View) *Step {
 		return &Step{Do: Take, Why: "the node is to restart"}
 	case v.Process != Serving && (v.Installed != want || !v.Rolling):
 		return &Step{Do: Install, Why: "the node does not serve, and other files are wanted"}
-	case v.Rolling && v.Installed != want && v.lockedOut(): // the unfinished restart would wait forever
+	case v.Rolling && v.Installed != want && v.lockedOut(): // the rollout would wait forever for a node without its store
 		return &Step{Do: Install, Why: "the node cannot reach its object store, and other files are wanted"}
 	}
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}

@@ -33,8 +33,8 @@ type View struct {
 	Journal   datadir.Journal // progress of replacing the directory's contents; zero if none is under way
 	Fetched   string          // SHA-256 of the last downloaded binary, "" for none
 	Secured   bool            // the cluster uses certificates, and this node has them
-	Installed Release         // the release that the next process will run; zero if none was installed
-	Running   Release         // the release that the process is known to run
+	Installed Release         // binary and settings for the node's next start; zero if none were installed
+	Running   Release         // binary and settings that the process is known to run with
 	Rolling   bool            // this node has an unfinished rollout plan
 
 	Process Process
@@ -92,10 +92,10 @@ func (v View) foreign(m Machine) bool { return m.Cluster != "" && m.Cluster != v
 // node knows, and entry uses the newest of these lists. Reports from former clusters are ignored, even if their lists
 // have higher versions.
 //
-// Agents of earlier releases put no cluster id in their reports, so such a report could be from a former cluster. It is
-// accepted only if the sender's data directory is known to be in the current cluster. The evidence is the newest member
-// list among the reports that have the current cluster's id. If there is no such list, all reports without an id are
-// accepted.
+// Agents of earlier releases put no cluster id in their reports, so such a report could be from a former cluster. To
+// check it, entry takes the newest member list among the reports that do have the current cluster's id. The report is
+// accepted only if that list has the sender's data directory id. If there is no such list, all reports without a
+// cluster id are accepted.
 func (v View) entry() (entry MemberEntry, known bool) {
 	named := v.newestList(func(_ string, m Machine) bool { return m.Cluster != "" && !v.foreign(m) })
 	newest := v.newestList(func(id string, m Machine) bool {

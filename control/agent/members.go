@@ -112,7 +112,7 @@ func (v View) missing(id string) *Step {
 	switch {
 	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving: // the node's agent has published no report, or the node is leaving
 		return nil
-	case v.foreign(machine): // its directory is from another cluster; it can join once its agent has set that aside
+	case v.foreign(machine): // the node can join only after its agent has set aside another cluster's data
 		return nil
 	case !member:
 		return &Step{Do: Add, Peer: id, Why: "it has come, and is no member"}

@@ -47,7 +47,7 @@ type Attempt struct {
 	//
 	// Retired is the location to which the old cluster's objects were moved, or "" if they were not moved.
 	//
-	// An attempt that repeats or takes over an earlier attempt keeps both values.
+	// An attempt that repeats or takes over an earlier attempt inherits its Store and Retired.
 	Store   string `json:"store,omitempty"`
 	Retired string `json:"retired,omitempty"`
 }

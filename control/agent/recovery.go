@@ -45,8 +45,8 @@ type Recovery struct {
 const (
 	// commandLock is the lock file, in the agent's directory, that a running Recovery holds.
 	commandLock = "recover.lock"
-	// agentTimeout limits how long a recovery waits for an agent to stop or start its node. An idle agent notices the
-	// need only at its next poll, so these waits are extended by one polling interval (Options.Interval).
+	// agentTimeout limits how long a recovery waits for an agent to stop or start its node. An idle agent reacts only
+	// at its next poll, so the recovery adds one polling interval (Options.Interval) to this timeout.
 	agentTimeout = 3 * time.Minute
 	// gracePolls limits the wait for a node that the operator has declared lost (Request.Without), or whose data
 	// directory was copied (Request.Also). Such a node may still be running, so the recovery gives its agent a chance
@@ -341,8 +341,8 @@ func (r *Recovery) finish(ctx context.Context, j datadir.Journal) error {
 	return r.Data.Finish()
 }
 
-// publish announces the new cluster to all agents. It writes the new cluster's identity to the recovery record, where
-// it takes precedence over identity.json. The same write ends the pending recovery attempt.
+// publish announces the new cluster to all agents. It writes the new cluster's identity to Record.Identity, which takes
+// precedence over identity.json. The same write clears Record.Pending, which ends the recovery attempt.
 func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 	next, o := newIdentity(r.Node, Directory{Disk: j.Disk}), r.objects()
 	// Update this machine's report to say that its new data directory holds data. Otherwise a later recovery on another

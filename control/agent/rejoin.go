@@ -150,10 +150,10 @@ func (o *Options) dropPlan() error {
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
 // recordStore saves in the pending Attempt who owns the object store now. Call it before the recovery first changes the
-// store. The reversible method later uses the saved value to detect a change of owner.
+// store. Recovery.reversible later uses the saved value to detect a change of owner.
 //
-// The value is the result of Builder.StoreIdentity, and goes into Attempt.Store. A value from an earlier attempt is
-// kept.
+// The value is the result of Builder.StoreIdentity, and goes into Attempt.Store. If an earlier attempt has already set
+// that field, it is not overwritten.
 //
 // recordStore returns the onRetire callback for Builder.Build. That callback records in Attempt.Retired where the old
 // cluster's objects are moved.

@@ -20,7 +20,7 @@ type Request struct {
 
 	Also    []Copy   // copies of the data directories of other surviving nodes
 	Without []string // nodes whose machines or disks are abandoned
-	Force   bool     // proceed even if the cluster has a quorum, or data on its disks would go unused
+	Force   bool     // proceed even if the cluster has a quorum, or the recovery would ignore data on the nodes' disks
 }
 
 // Copy is a copy of another node's data directory on this machine.
@@ -86,7 +86,7 @@ func (r Request) check(v View) error {
 		return err
 	}
 	if pending := v.Record.Pending; pending.Retired != "" && r.From == "" && !r.Empty {
-		return pending.retiredError() // an earlier attempt moved the objects away, and this one would treat them as lost
+		return pending.retiredError() // an earlier attempt moved the cold objects; this request would treat them as lost
 	}
 	quorum, d := v.quorum(), v.Directory
 	founded := d.Disk != "" && v.Identity == v.Record.Identity && v.Identity.Disk == d.Disk && v.Record.Source == r.Source()
@@ -155,7 +155,8 @@ func (r Request) awaited(v View) []string {
 }
 
 // survivors returns the other nodes whose latest report says that their data directory has held streams. It leaves out
-// nodes of clusters that a recovery has replaced. A report outlives its machine, so these machines may no longer exist.
+// nodes of clusters that a recovery has replaced. A returned node may no longer exist, because a report stays in the
+// object store after its machine is gone.
 func (v View) survivors() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Machines)), func(id string) bool {
 		m := v.Machines[id]

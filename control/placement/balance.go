@@ -21,12 +21,12 @@ type balancer struct {
 
 // thresholds decide when moving a replica is worthwhile.
 //
-// They have hysteresis. The first move of a plan requires a large imbalance, and further moves of that plan require
-// only a smaller one. So balancing stops well below the level that starts it, and the next small change in load does
-// not start it again.
+// They have hysteresis: the first move of a plan must pass higher thresholds than the plan's further moves. So
+// balancing leaves an imbalance well below the one that triggers it, and the next small change in load does not
+// trigger it again.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
-	minGain   float64 // required reduction of the squared deviations, relative to the size of the moved load
+	minGain   float64 // a move must reduce the squared deviations by more than this, per unit of moved load
 }
 
 func (p *planner) balance() {
@@ -51,7 +51,8 @@ func (p *planner) balance() {
 }
 
 // maxMoving limits how many groups are moved for balance at a time. The balancer plans no move while this many groups
-// have voters that do not yet match their replica sets. Repairs count towards the limit, but do not wait for it.
+// have voters that do not yet match their replica sets. Groups under repair count towards the limit, but the limit
+// never delays a repair.
 const maxMoving = 256
 
 // movable reports whether the balancer may move a replica of the group. All nodes in the group's replica set must be
@@ -201,8 +202,8 @@ func (l *load) add(delta amounts, sign float64) {
 }
 
 // cost returns how much the sum of a node's squared deviations changes if delta is added to its load (sign 1) or
-// removed from it (sign -1). A deviation is the difference between the node's load and its fair share, and there is one
-// for each kind of load. A negative cost is an improvement.
+// removed from it (sign -1). The sum has one term for each kind of load (see load.deviation). A negative cost is an
+// improvement.
 func (l *load) cost(delta amounts, sign float64) (cost float64) {
 	for kind := range delta {
 		by := sign * delta[kind] / l.unit(kind)
@@ -325,7 +326,7 @@ func replicasPerZone(sizes []int, replicas int) []float64 {
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {
 		base++
 	}
-	share := 0.0 // replicas per node, found by bisection; the same in all zones, unless clamped below
+	share := 0.0 // replicas per node, found by bisection; equal in all zones, except where part clamps a zone's total
 	part := func(size int) float64 {
 		return min(max(share*float64(size), float64(min(size, base))), float64(min(size, base+1)))
 	}

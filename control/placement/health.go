@@ -30,7 +30,7 @@ const (
 	StoreOK         StoreState = "ok"         // no failure is known
 	StoreVerified   StoreState = "verified"   // it has just accepted a write
 	StoreFailing    StoreState = "failing"    // requests have failed for some seconds
-	StoreRecovering StoreState = "recovering" // it works again, but only since recently
+	StoreRecovering StoreState = "recovering" // requests succeed again, but failed until recently
 )
 
 // Damage counts objects that cannot be read.
@@ -118,8 +118,8 @@ func (s Status) NeedsStoreCheck() bool {
 // LockedOut reports whether the member's access to its shared object store has been failing ever since its process
 // started, for example because of wrong credentials.
 //
-// Health.Store shows only that the store is failing now. Cold.Unseen shows that it has never worked: a process keeps
-// that count above 0 until it has been able to write to the store.
+// Health.Store shows only that access is failing now. Cold.Unseen shows that access has never worked, because a
+// process reports a Cold.Unseen above 0 until its first successful write to the store.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

@@ -132,8 +132,8 @@ func (b *leaderBalancer) leading(i int) int { return b.leads[b.eligible[i]] }
 
 // chain searches for a sequence of leadership transfers after which the given member leads one group fewer. The result
 // is a list of members that starts with the given one. Each member in it transfers one group to the next, so only the
-// last one ends up leading more groups. That member must currently lead at least two groups fewer than the first. The
-// result is nil if there is no such list.
+// last one gains a group. The last member must currently lead at least two groups fewer than the first. The result is
+// nil if there is no such list.
 //
 // The search is breadth-first, so the list is as short as possible. Among equally short lists it picks the one whose
 // last member leads the fewest groups.

@@ -223,8 +223,8 @@ func (p *movePlanner) promote(g Group) bool {
 // member state Joining.
 //
 // A group should not have two joining voters. Without a shared object store, a leader copies each new cold object to
-// the other members, but does not wait for the joining ones. In a group of three, two joining voters would be a
-// majority that may lack the newest objects.
+// the other members, but does not wait for the copies on joining members. In a group of three, two joining voters would
+// be a majority that may lack the newest objects.
 //
 // The learner waits only for a joining voter that is reachable and has a lower id. Comparing ids prevents a deadlock.
 // Suppose that A and B are both joining. A votes in one group, where B is a learner, and B votes in another, where A is
@@ -258,8 +258,8 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 // removeVoter plans to remove a voter that is outside the target replica set. It does so only if all of these hold:
 //   - all members of the target replica set are voters;
 //   - a majority of the remaining voters is reachable, and they have the cold objects (see coldObjectsSafe);
-//   - the group is not being split. Each voter creates the child's initial state from its replica of this group, so it
-//     needs that replica until the child's state is on its disk.
+//   - the group is not being split. Each voter creates the child's initial state from its replica of the parent, and
+//     must keep that replica until the child's state is on disk.
 func (p *movePlanner) removeVoter(g Group) bool {
 	if p.lacksVoter(g) || g.Into != 0 {
 		return false

@@ -46,7 +46,7 @@ func Initial(founders []membership.Founder, groups int) Placement {
 // does not depend on the order of the ids, so all initial members compute the same one.
 //
 // If the number of initial members is at most the number of replicas per group, every member holds every group. First
-// then returns the zero Placement, which means exactly that and need not be stored.
+// then returns the zero Placement, which puts every group on every member and need not be stored.
 func First(founders []string, groups, replicas int) Placement {
 	if len(founders) <= replicas {
 		return Placement{}

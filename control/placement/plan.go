@@ -11,8 +11,8 @@ import (
 // current placement.
 //
 // Plan changes a replica set by one node at a time. It normally waits until the group's voters match the set before it
-// changes the set again (see canExchange). So most nodes in a replica set are always voters of the group, and know who
-// leads it. Other nodes and edges can therefore find the leader by asking the nodes in the set.
+// changes the set again (see canExchange). So at any time, most nodes in a replica set are voters of the group and know
+// its leader. Edges and nodes outside the set can therefore find the leader by asking the nodes in the set.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {
@@ -48,9 +48,9 @@ func Extend(v Input, current Placement) Placement {
 	return current
 }
 
-// initialSets returns the first replica sets for a placement that has none, and so puts every group on every member. A
-// cluster needs sets once it has a shared object store and more members than replicas per group. Each group's set
-// starts as its current voters.
+// initialSets returns the first replica sets for a cluster that has so far kept every group on every member. A cluster
+// needs sets once it has a shared object store and more members than replicas per group. Each group's set starts as
+// its current voters.
 //
 // The result is nil if the cluster needs no sets, or if some group's voters are unknown.
 func (v Input) initialSets() (initialSets [][]string) {
@@ -93,7 +93,7 @@ func (v Input) appendSets(lists [][]string) [][]string {
 type Input struct {
 	Replicas int  // replicas per group
 	Shared   bool // all members use one object store, so a node need not hold every group
-	PerNode  int  // target number of groups per node; with fewer, groups are split; 4 if 0
+	PerNode  int  // groups are split until the cluster has about this many per node, or more; 4 if 0
 	Nodes    []Node
 	Groups   []GroupLoad
 

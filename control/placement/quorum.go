@@ -13,14 +13,14 @@ import (
 // member at that time could leave a group without a quorum.
 type Startup struct {
 	Member  string
-	NewDisk bool // it started with an empty directory, perhaps in place of a lost replica of any group
+	NewDisk bool // it started with an empty data directory, so it may have lost a replica of any group
 
-	caughtUp map[uint32]bool // groups in which it has caught up in any view; under load, no single view may show all
+	caughtUp map[uint32]bool // groups in which some view showed it caught up; under load, one view may never show all
 }
 
 // Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
-// replicas argument is the number of voters that a group should have. The member may have to wait for a group with
-// fewer voters, even though it is not a voter of that group yet.
+// replicas argument is the number of voters that a group should have. If a group has too few voters, the member also
+// waits for that group, provided that the member should be one of its voters or has a new disk.
 //
 // Call Pending with each new view until it returns "". Pending remembers the groups in which any view has shown the
 // member as caught up. So the member need not be caught up in all its groups at the same moment.
@@ -55,7 +55,7 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 		return fmt.Sprintf("joining the cluster: a voter of %d of %d groups", votes, len(v.Groups))
 	case short > 0:
 		return fmt.Sprintf("waiting for %d under-replicated groups to get their voters", short)
-	case behind > 0 && self.Unfit == "": // with a full disk it cannot catch up, but it can still forward requests
+	case behind > 0 && self.Unfit == "": // a member with a full disk cannot catch up, but can still forward requests
 		return fmt.Sprintf("catching up in %d of %d groups", behind, votes)
 	}
 	return ""

@@ -25,7 +25,7 @@ func (p *planner) repair(g int) {
 	switch {
 	case len(lost) > 0 && len(kept) >= want:
 		p.choose(g, lost, none, 1, p.lostReason)
-	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas: // group 0 keeps fewer replicas until another node is available
+	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas: // group 0 does without its extra replicas until a node is available
 		p.choose(g, p.leaving(lost), none, 1, p.lostReason)
 	case len(lost) > 0:
 		p.choose(g, lost, others, len(kept)+1, p.lostReason)

@@ -119,11 +119,13 @@ func DecodeReport(data []byte) (Report, error) {
 // Cold describes whether a node can read all the cold objects that it needs. Without a shared object store, that
 // requires a copy of each object on the node's own disk. With a shared store, it requires working access to that store.
 //
+// A node with a shared store counts all groups as Unseen until it has been able to write to that store.
+//
 // The zero value describes a node that keeps its own copies and lacks none.
 type Cold struct {
-	Unseen  int64 `json:"unseen,omitempty"`  // groups whose objects it has not checked yet; all, until a shared store is writable
+	Unseen  int64 `json:"unseen,omitempty"`  // number of groups whose objects the node has not checked yet
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks
-	Lost    int64 `json:"lost,omitempty"`    // missing objects that no member has; the node does not wait for these
+	Lost    int64 `json:"lost,omitempty"`    // those of the missing objects that no member has; Complete ignores them
 
 	Store  string `json:"store,omitempty"`  // the shared object store that it uses; "" for its own disk
 	Moving bool   `json:"moving,omitempty"` // it is still migrating objects to Store

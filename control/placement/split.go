@@ -20,7 +20,7 @@ func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Gr
 // Thresholds for splitting a group.
 const (
 	maxStreams = 250_000 // per group; splitting this many streams pauses writes for about 0.1 s
-	maxBytes   = 1 << 40 // per group; applies only from fewStreams streams on, since a split cannot divide a stream
+	maxBytes   = 1 << 40 // per group with at least fewStreams streams, since a split cannot divide a stream
 	fewStreams = 100
 	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
 )
@@ -64,8 +64,8 @@ func (v Input) divisible(g GroupLoad, current Placement) bool {
 // separate returns the reason to split group 0 so that it no longer holds streams, or "" if g needs no such split. The
 // split is made only if the placement has replica sets.
 //
-// It moves all slots of group 0 to the child. Group 0, on which the whole cluster depends, then carries no stream load.
-// It holds only cluster metadata such as the member list.
+// The split moves all slots of group 0 to the child. Group 0, on which the whole cluster depends, then carries no
+// stream load and holds only cluster metadata such as the member list.
 func (p Placement) separate(g GroupLoad) string {
 	if g.ID != 0 || p.Groups == nil {
 		return ""
@@ -100,7 +100,7 @@ func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	for _, g := range v.Groups {
 		slots += g.Slots
 	}
-	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // 10% slack, because the halves of a split may differ by one slot
+	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // 10% slack: after a split, parent and child may differ by one slot
 	return func(g GroupLoad) string {
 		if current.Groups == nil || float64(g.Slots) <= most {
 			return ""

@@ -29,7 +29,7 @@ type MemberStatus struct {
 	Disk      string           `json:"disk"`
 	State     membership.State `json:"state"`
 	Since     time.Time        `json:"since"`
-	Replaced  bool             `json:"replaced,omitempty"` // it is leaving so that a new disk can take over its id
+	Replaced  bool             `json:"replaced,omitempty"` // it is leaving so that a new data directory can take over its node id
 	Zone      string           `json:"zone,omitempty"`
 	Reachable bool             `json:"reachable"`
 	Gone      bool             `json:"gone,omitempty"` // unreachable for so long that its groups are reassigned

@@ -47,8 +47,8 @@ type Group struct {
 	Into     uint32   // the child group of a split in progress, 0 for none
 	// LeaderReported is true if the member in the Leader field has itself reported that it leads the group.
 	LeaderReported bool
-	// Settled is true if the leader reported that Voters and Learners are committed. Every later leader then starts
-	// from the same configuration.
+	// Settled is true if the leader reported that Voters and Learners are committed. An election can then no longer
+	// undo that configuration.
 	Settled bool
 	// Lag is the number of log entries by which each member trails the leader. If a member is not in the map, its lag
 	// is unknown.
@@ -74,7 +74,7 @@ type View struct {
 
 // wants reports whether the member should be a voter of the group. Without replica sets, that is every member that is
 // not leaving the cluster. With replica sets, it is every member in the group's set, even one that is leaving. A
-// leaving member stays in the set until the planner removes it, because there may be no replacement for it yet.
+// leaving member stays in the set until Plan removes it, because there may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -147,9 +147,9 @@ func (v View) all(cond func(Group) bool) bool {
 // Assemble builds a view from the member list, the slots and the members' reports. The reports must include this
 // node's. A member without a report counts as unreachable.
 //
-// The caller must read the state of the local replicas (own) before it requests the reports. In the opposite order, a
-// log that this node leads could grow after the followers have reported their positions. Followers that keep up would
-// then appear to lag.
+// The caller must read the state of the local replicas (own) before it requests the reports. In the opposite order, the
+// log of a group that this node leads could grow after the followers have reported their positions. Followers that keep
+// up would then appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
 	v := View{Splitting: slots.splitting()}
 	for _, m := range r.Members {
@@ -215,7 +215,7 @@ func (a *assembly) group(own Replica) Group {
 	g.Lag = make(map[string]uint64, len(logs))
 	for id, l := range logs {
 		g.Open = append(g.Open, id)
-		if l.Last > 0 { // an empty log means that the leader has not reached this replica yet
+		if l.Last > 0 { // an empty log means that this replica has received nothing from the leader yet
 			g.Lag[id] = max(behind(l.Last, logs[c.leader].Last), behind(l.Applied, logs[c.leader].Applied))
 		}
 	}

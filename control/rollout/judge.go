@@ -118,7 +118,7 @@ func started(s Observation, n Node, hasCommand bool) Verdict {
 		return Verdict{Why: fmt.Sprintf("node %s is down: it is to be started by its supervisor, or by hand", n.ID)}
 	case s.NodeErr != nil:
 		return Verdict{Why: s.NodeErr.Error()}
-	case s.Node.Boot == n.Boot: // the old process is still running and was only unreachable
+	case s.Node.Boot == n.Boot: // the old process never exited: the Stop step only found it unreachable
 		return stopped(s, n)
 	}
 	return Verdict{Done: true, Why: fmt.Sprintf("node %s runs %s", n.ID, s.Node.Version)}

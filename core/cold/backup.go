@@ -41,7 +41,8 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 				return false
 			}
 		} else if n.Term != r.published.term {
-			n.Term = r.published.term // commit the new term to the note first, so that an earlier leader can no longer update it
+			// Commit this term to the note before writing the part, so that earlier leaders cannot update the note.
+			n.Term = r.published.term
 		} else if n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID); n.To == 0 {
 			return false
 		}
@@ -56,12 +57,13 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 }
 
 // backUpTo writes the group's part of a backup. A group numbers its cold objects in increasing order, and the first
-// result is a number above which the part needs no object (see BackupNote.To). That result is 0 if backUpTo failed. The
+// result is an upper bound on the numbers of the objects that the part needs (BackupNote.To), or 0 after a failure. The
 // second result describes any objects that the part needs but that are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
-		r.rewriteTables, r.published.metadata = true, unknownVersion // unlike stream data, these can be rewritten from the state
+		// Lost tables and metadata entries, unlike stream data, can be rewritten from the state.
+		r.rewriteTables, r.published.metadata = true, unknownVersion
 		missing, ok = w.checkedCheckpoint(ctx, r)
 	}
 	if !ok {

@@ -17,8 +17,8 @@ const BackupNotes = "backup/"
 type BackupNote struct {
 	manifest.BackupID
 	Version uint64 `json:"-"`              // version of the metadata entry; 0 for a new one
-	Term    uint64 `json:"term"`           // term of the leader that writes the part
-	To      uint64 `json:"to"`             // the part needs no object numbered above this; 0 until the part is written
+	Term    uint64 `json:"term"`           // Raft term of the leader that writes the group's part
+	To      uint64 `json:"to"`             // upper bound on the object numbers that the part needs; 0 until it is written
 	Gone    bool   `json:"gone,omitempty"` // the backup is being deleted
 	manifest.BackupDamage
 }

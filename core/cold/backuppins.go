@@ -67,8 +67,7 @@ type backupLoader struct {
 }
 
 // nextDue returns when the loader should next read a backup to learn which objects it needs. It returns the zero time
-// if no backup needs reading. It also does so while l.tasks is busy, because a read cannot start until the running task
-// has finished.
+// if no backup needs reading, or if l.tasks is busy: a read cannot start until the running task has finished.
 func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 	for _, r := range l.replicas.all {
 		if !r.canPublish(now) {
@@ -87,8 +86,8 @@ func (l *backupLoader) nextDue(now time.Time) (next time.Time) {
 // backup really needs. So a backup is worth reading only while it blocks the deletion of some object.
 //
 // After the leader first sees that the group's part is written, it waits for Manifest.Grace before it reads the backup.
-// During that time, a former leader that runs release 0.2 may still overwrite the part with an earlier root. That root
-// needs different objects, which a leader that had already read the backup would not keep.
+// During that time, a former leader that runs release 0.2 may still overwrite the part with an earlier root. If the
+// current leader had already read the part by then, it could delete objects that only the earlier root needs.
 func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, next *backupPin) {
 	pins := r.pinned()
 	maps.DeleteFunc(pins.read, func(id manifest.BackupID, _ *backupPin) bool {
@@ -146,7 +145,7 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 // it to find the backups that still hold such bytes. The result is false after an error.
 //
 // A digest can reveal stream data. Each stream entry stores the internal state of a running SHA-256 hash, which
-// includes up to 63 of the stream's last bytes in clear text. The state argument is the group's current state. It shows
+// includes up to 63 of the stream's last bytes in clear text. The state argument, the group's current state, shows
 // whether those bytes have been deleted or trimmed since the backup.
 //
 // Each of the part's tables is read separately. A merged read would return only each stream's newest entry, although

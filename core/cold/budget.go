@@ -14,7 +14,7 @@ var ErrOverBudget = errors.New("hot byte budget is exhausted")
 
 // Watermarks are the thresholds of hot bytes for flushing, evicting and rejecting appends.
 type Watermarks struct {
-	Flush  int64 // above this many unflushed bytes, they are written to the object store
+	Flush  int64 // above this many unflushed bytes, the node flushes to the object store
 	Evict  int64 // above this many hot bytes, flushed ones are dropped from memory
 	Reject int64 // above this many hot bytes, appends are rejected
 }
@@ -92,8 +92,8 @@ func (b *Budget) Wake() <-chan struct{} { return b.wake }
 // bytes, and never falls.
 //
 // The flusher must wake when either the hot bytes or the unflushed bytes reach their watermark. Neither rises faster
-// than b.grown, so an alarm on b.grown is never late. An alarm on the hot bytes could be late. For example, they stay
-// level if evictions free as much as appends add, but the unflushed bytes rise.
+// than b.grown, so an alarm on b.grown is never late. An alarm on the hot bytes could be late. For example, if
+// evictions free as much as appends add, the hot bytes stay level while the unflushed bytes rise.
 func (b *Budget) alarmAt(at int64) {
 	b.alarm.Store(at)
 	if b.grown.Load() >= at {

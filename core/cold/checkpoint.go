@@ -71,7 +71,8 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	table, err := cp.storeCut(ctx, r, cut, merged)
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
-		r.rewriteTables = r.rewriteTables || isLost(err) || errors.Is(err, manifest.ErrDamaged) // an earlier table cannot be read
+		// An earlier table is unreadable, so write all entries anew.
+		r.rewriteTables = r.rewriteTables || isLost(err) || errors.Is(err, manifest.ErrDamaged)
 		return false
 	}
 	next := manifest.Root{

@@ -20,8 +20,8 @@ type claim struct {
 }
 
 // rootClaimer claims the roots of the groups that this node leads: it rewrites each root with the current term, which
-// fences earlier leaders. If a write to the manifest fails, it drops the claim on that group's root. The node must then
-// claim the root again before its next write.
+// fences earlier leaders. If a group's write to the manifest fails, the rootClaimer drops the claim on that group's
+// root. The node must then claim the root again before its next write.
 type rootClaimer struct {
 	claim    *atomic.Pointer[claim]
 	puts     *storeGate

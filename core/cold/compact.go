@@ -28,8 +28,8 @@ type Compaction struct {
 }
 
 // movedGrace is the longest time for which an object's deletion is delayed after compaction has copied its ranges
-// elsewhere (see keepMoved). Followers and edges may still have read plans that refer to the old object. It applies
-// only to a store without a manifest.
+// elsewhere (see keepMoved). Followers and edges may still have read plans that refer to the old object. The delay
+// applies only to a store without a manifest.
 const movedGrace = time.Minute
 
 func compactionOf(o *Options) Compaction {
@@ -45,7 +45,7 @@ func compactionOf(o *Options) Compaction {
 // compactor copies live ranges into new objects, from objects that are small, sparse (mostly unused) or stale (holding
 // deleted bytes).
 type compactor struct {
-	settings    Compaction // zero: no compaction
+	settings    Compaction // the zero value disables compaction
 	hasManifest bool
 	store       objstore.Store
 	reader      *Reader
@@ -151,7 +151,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		return err
 	}, func(err error) {
 		// A scrub waits until no readable stale object has live ranges left, so record whether that is the case.
-		// compaction.Plan chooses such objects before all others. If this plan reads from none, there are none.
+		// compaction.Plan chooses such objects before all others, so none is left if this plan reads no stale object.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at

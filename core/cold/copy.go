@@ -19,7 +19,7 @@ const maxGap = 256 << 10
 // piece is a flushed range of a stream that a compaction reads from an old object. Adjacent pieces of a stream become
 // one range in the new object. (This type is unrelated to the pieces in which a read response is sent.)
 type piece struct {
-	copied   int // index of the output range that the piece belongs to
+	copied   int // index of the new object's range that the piece belongs to
 	nth      int // position among that range's pieces
 	from, to uint64
 	object   uint64
@@ -120,7 +120,8 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	for _, p := range pieces {
 		r := &ranges[p.copied]
 		e, ok := index.Find(r.Name, p.offset)
-		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset { // the stream may have been trimmed since, so the index entry may start before p
+		// e may start before p, if the stream was trimmed after the object was written.
+		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset {
 			return fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
 		}
 		r.Copied[p.nth] = e.After(p.from)
@@ -177,8 +178,8 @@ func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) 
 	return nil
 }
 
-// scatter copies bytes that were read from an object, starting at the given offset, into the buffers of the pieces that
-// they overlap. It returns the pieces that are still incomplete.
+// scatter copies part, which holds an object's bytes from the logical offset at, into the buffer of each piece that
+// overlaps those bytes. It returns the pieces that are still incomplete.
 func scatter(part []byte, at uint64, pieces []piece) []piece {
 	end := at + uint64(len(part))
 	for len(pieces) > 0 {

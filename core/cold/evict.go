@@ -37,8 +37,8 @@ func (e *evictor) run(ctx context.Context) {
 	}
 }
 
-// smallestEviction keeps freeRound from dividing a small excess of memory into tiny parts, one for each group. It asks
-// a group for at least this many bytes, unless fewer remain to be freed.
+// smallestEviction is the fewest bytes that freeRound asks a group to free, unless fewer remain to be freed. Without
+// this minimum, a small excess of memory would be divided into tiny parts, one for each group.
 const smallestEviction = 64 << 10
 
 // free frees memory if the hot bytes exceed the evict watermark, and reports whether it freed any. It calls the given
@@ -63,7 +63,7 @@ func (e *evictor) free(method func(Group, int64) int64) (some bool) {
 }
 
 // freeRound asks the groups in turn to free an equal part of the excess bytes, and returns the number of bytes freed.
-// It asks each group at most once, and stops when enough is freed. The next round starts with the next group.
+// It asks each group at most once, and stops when enough is freed. The next round resumes after the last group asked.
 func (e *evictor) freeRound(groups []Group, method func(Group, int64) int64, excess int64) int64 {
 	share := max(excess/int64(max(len(groups), 1)), smallestEviction)
 	freed := int64(0)

@@ -27,7 +27,7 @@ type examined struct {
 	left  []uint64 // objects still to examine today
 	marks compaction.Marks
 	all   bool // the next examination covers all objects, not only that day's subset
-	clean bool // the examination is done, and compaction has emptied all readable stale objects
+	clean bool // the examination is done, and no readable stale object has live ranges left
 }
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
@@ -41,7 +41,7 @@ func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day
 // leads the group.
 func (r *replica) examineAll() { r.compaction.examined.all, r.compaction.due = true, time.Time{} }
 
-// tables returns the objects that hold the tables of the group's root, or nil without a claimed root.
+// tables returns the objects that hold the tables of the group's root, or nil if this node has not claimed that root.
 func (r *replica) tables() []uint64 {
 	if r.published == nil {
 		return nil

@@ -91,8 +91,8 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	return false
 }
 
-// stoppedGroup wraps a group for its final checkpoint, while this node is stopping and may have no quorum. Its Commit
-// method therefore proposes nothing to Raft. It only remembers the number of the uploaded object, for markFinal.
+// stoppedGroup wraps a group for its final checkpoint, while this node is stopping and may have no quorum. The Commit
+// method therefore proposes nothing to Raft, and only remembers the number of the uploaded object, for markFinal.
 type stoppedGroup struct {
 	Group
 	term    uint64
@@ -127,8 +127,8 @@ func (r *replica) isFinal() bool {
 //
 // It also prevents data loss if the next leader runs release 0.2. A final root may reference stream data in objects
 // that were never committed through Raft. The next leader deletes those objects as orphans, so it must first replace
-// this root with a new checkpoint. But release 0.2 writes no checkpoint if its state is at the same log index as the
-// root.
+// this root with a new checkpoint. But a leader on release 0.2 writes no checkpoint if the group's state is at the
+// root's log index.
 //
 // So if the root has such objects, markFinal lowers the root's log index by one. The root then looks outdated, and the
 // next leader replaces it. markFinal never lowers the index below that of the previous root.

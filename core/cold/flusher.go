@@ -195,9 +195,9 @@ func (f *Flusher) Run(ctx context.Context) {
 	}
 }
 
-// advanceTask drives the flusher's background tasks, which run one at a time. If a task has been started, it checks
-// whether the task has ended, and then handles the result. Otherwise it starts the next task that is due. Reading a
-// backup has priority over compaction.
+// advanceTask drives the flusher's background tasks, which run one at a time. If a task has been started,
+// advanceTask handles its result if it has ended. If none has been started, advanceTask starts the next one that is
+// due. Reading a backup has priority over compaction.
 func (f *Flusher) advanceTask(ctx context.Context) {
 	if f.tasks.busy() {
 		f.tasks.poll()
@@ -268,7 +268,7 @@ type FlushStats struct {
 	CommitFailures stats.Counter // flushes and deletions whose commit failed or has an unknown outcome
 	Checkpoints    stats.Counter // checkpoints written to the manifest
 	Compactions    stats.Counter // objects written by compaction
-	CompactedBytes stats.Counter // stream bytes in them
+	CompactedBytes stats.Counter // stream bytes in the objects written by compaction
 	Deleted        stats.Counter // objects deleted as garbage
 	Orphans        stats.Counter // objects deleted as orphans
 }

@@ -32,16 +32,16 @@ type Group interface {
 type Publishable interface {
 	// Term is the term in which this replica leads, 0 when it does not.
 	Term() uint64
-	// Applied returns the index of the last applied log entry, or a lower one. The state includes at least all commands
-	// up to that index.
+	// Applied returns a lower bound on the index of the last applied log entry. The state includes at least all
+	// commands up to the returned index.
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
 	// Claimed is called after this replica has claimed the group's root in the given term. The claim has overwritten a
 	// root that an earlier leader wrote, and replacedID is the ID of that leader's span in the lineage.
 	//
-	// The implementation must pass term and replacedID to manifest.Lineage.Pin. The lineage then keeps this replica's
-	// span, which is needed to check the new root, and may drop the earlier leader's span.
+	// The implementation must pass term and replacedID to manifest.Lineage.Pin. The lineage then keeps the span of this
+	// leadership, without which Lineage.CheckRoot would reject the new root, and may drop the earlier leader's span.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error
@@ -100,10 +100,10 @@ type Sweepable interface {
 	Garbage() []uint64
 
 	// Sweep proposes a command that removes the given objects from the state's garbage list. After an error the outcome
-	// is unknown. What the caller must do first depends on which group owns an object:
-	//   - If this group owns it, the caller must delete it from the store.
-	//   - If the parent of a split owns it, the caller must not delete it. Sweep tells the parent that this group no
-	//     longer needs the object.
+	// is unknown. What the caller must do before Sweep depends on which group owns an object:
+	//   - If this group owns the object, the caller must delete it from the store.
+	//   - If the group that this one was split from owns the object, the caller must not delete it. Sweep tells the
+	//     owner that this group no longer needs the object.
 	Sweep(ctx context.Context, objects []uint64) error
 
 	// Abandoned reports whether an object is certainly an orphan. When in doubt it returns false. It returns true only

@@ -40,7 +40,7 @@ func (p *publisher) publish(ctx context.Context) {
 		if !p.checkpoints.checkpoint(ctx, r) && p.uploads.puts.Closed(time.Now()) {
 			p.first = (first + max(i, 1)) % len(p.replicas.all)
 		}
-		p.reclaim(ctx) // appends continued meanwhile
+		p.reclaim(ctx) // appends may have filled memory during the checkpoint
 	}
 }
 

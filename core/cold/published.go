@@ -31,8 +31,8 @@ type Manifest struct {
 	// because a stream's digest holds up to 63 of its bytes in clear text.
 	Rewrite time.Duration
 
-	// Outdated is called when this node leads a group but the object store has a later or diverged state: the node's
-	// disk was rolled back, or the store was restored. The node must then stop.
+	// Outdated is called when this node leads a group whose state in the object store is newer than the node's own, or
+	// has diverged from it. Either the node's disk was rolled back, or the store was restored. The node must then stop.
 	Outdated func(error)
 }
 
@@ -56,7 +56,7 @@ type published struct {
 	root     manifest.Root
 	metadata uint64      // version of the metadata entries that the root has
 	base     stream.Base // the checkpoint that the next, incremental one builds on
-	current  bool        // the root matches a state of this leader, and so references no uncommitted objects
+	current  bool        // this leader wrote the root or found it up to date, so it has no uncommitted stream data
 	due      time.Time
 
 	unproposed []string             // keys of table and metadata objects, which are uploaded but not committed through Raft

@@ -182,7 +182,7 @@ func (b *Bytes) Release() {
 // that begin after it.
 type pins struct {
 	mu     sync.Mutex
-	groups map[uint32][]*era // oldest first; the last one is open
+	groups map[uint32][]*era // oldest first; new reads are counted in the last one
 }
 
 // era counts the unfinished reads that began in one interval of time. Each call of pins.retire begins a new interval,
@@ -253,7 +253,7 @@ func newEra() *era { return &era{drained: make(chan struct{})} }
 // ReadStats holds a Reader's cumulative counters.
 type ReadStats struct {
 	Reads    stats.Counter // ranges read successfully
-	Bytes    stats.Counter // stream bytes in them
+	Bytes    stats.Counter // stream bytes in those ranges
 	Indexes  stats.Counter // object indexes loaded from the object store
 	Failures stats.Counter // failed reads of ranges or indexes
 }
@@ -313,7 +313,7 @@ func (l *damageLog) note(id coldobject.ID, read Damage, err error) {
 	}
 }
 
-// Damaged is how often a read has found an object damaged or missing.
+// Damaged returns the number of reads that have found an object damaged or missing.
 func (r *Reader) Damaged() int64 {
 	r.damage.mu.Lock()
 	defer r.damage.mu.Unlock()

@@ -29,7 +29,7 @@ type reclaimer struct {
 // tells the Budget after how many more appended bytes to wake the flusher again.
 func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
-		grown := c.budget.grown.Load() // read first, so that no growth is missed
+		grown := c.budget.grown.Load() // read before memory is measured, so that later appends count towards the alarm
 		c.evictor.free(Group.Evict)
 		unflushed, fullest := c.pickGroup()
 		if !c.overWatermark(unflushed) && !c.fillsObject(fullest) {
@@ -99,8 +99,8 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 // this node can flush, it picks the one with the most unflushed bytes.
 //
 // It skips groups with few unflushed bytes, because flushing one would create a tiny object and free little memory.
-// Imagine the flush watermark divided evenly among the node's groups: a group needs more than a quarter of its part. If
-// the store has a manifest, a group also qualifies if its unflushed bytes fill an object.
+// To qualify, a group needs more unflushed bytes than (flush watermark / number of groups on the node) / 4. If the
+// store has a manifest, a group also qualifies if its unflushed bytes fill an object.
 //
 // So pickGroup may find no group even if the total is above the flush watermark. Most unflushed bytes are then in
 // groups that this node cannot flush, for example because other nodes lead them.
@@ -140,8 +140,8 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 // group's root, so mayFlush tries that.
 //
 // The claim protects the store after a disk rollback. A node with a rolled-back disk does not know the objects that it
-// uploaded last, so it could reuse their numbers and overwrite them. But its claim fails if the root shows commands
-// that the node lacks, and it then uploads nothing.
+// uploaded last, so it could reuse their numbers and overwrite them. But the claim fails if the root includes commands
+// that the node lacks, and the node then uploads nothing.
 //
 // If the claim fails because the root is damaged, mayFlush still returns true. Flushes thus continue until an operator
 // repairs the root.

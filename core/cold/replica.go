@@ -23,8 +23,8 @@ type replica struct {
 	count *FlushStats
 
 	backoff           backoff.Gate // pauses the group's jobs after a failed proposal
-	published         *published   // nil while this node may not write the manifest
-	compactionPending bool         // a compaction's object is numbered but not committed yet
+	published         *published   // nil unless this node has claimed the group's root
+	compactionPending bool         // a compaction has taken a number for its new object, but not committed the object yet
 	rewriteTables     bool         // the next checkpoint must write a full table, e.g. because the old tables hold deleted bytes
 
 	sweep      sweepState

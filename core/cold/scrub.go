@@ -78,7 +78,7 @@ func (sc *scrubber) advanceScrub(ctx context.Context, r *replica) {
 			break
 		}
 		s.step, s.report.Waiting = next, ""
-		sc.reclaim(ctx) // appends continued meanwhile
+		sc.reclaim(ctx) // appends may have filled memory during the step
 	}
 	if s.step == nil {
 		r.scrub, r.scrubbed, s.report.Done = nil, s.report.ticket, true
@@ -158,7 +158,9 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	state := r.Freeze() // freeze first: an object that the report no longer counts as shared is then garbage in the checkpoint
+	// Fill in the report before the checkpoint is written. A child group may drop its reference to an object at any
+	// time. In this order, the report still counts that reference, or the checkpoint lists the object as garbage.
+	state := r.Freeze()
 	r.scrub.report.describe(state, r.compaction.examined.marks.Unreadable)
 	state.Release()
 	if sc.checkpoints != nil && !sc.checkpoints.checkpoint(ctx, r) {

@@ -20,7 +20,7 @@ type ScrubReport struct {
 	Digests Sample   // streams whose digest keeps trimmed bytes, because some member's release cannot remove them
 	Damaged Sample   // keys of objects that cannot be read, and therefore not rewritten
 	Backups []string // names of the backups that keep objects with deleted bytes
-	Lent    int      // references from other groups to this group's objects, which block their deletion until dropped
+	Lent    int      // references of child groups to this group's objects; a referenced object cannot be deleted
 
 	ticket uint64
 }

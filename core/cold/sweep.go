@@ -12,9 +12,8 @@ import (
 	"ursula/core/stream"
 )
 
-// These limits keep one sweep short. The sweep runs on the goroutine that also writes checkpoints, so these must wait
-// until it ends. Flushes are not held up in this way, because after each deletion the sweeper runs those that are
-// needed.
+// These limits keep one sweep short, because checkpoints run on the same goroutine and must wait until the sweep ends.
+// Flushes do not have to wait: after each deletion, the sweeper runs any flush that is needed.
 const (
 	maxGarbage = 256 // objects of a group deleted together
 	maxOrphans = 256 // orphans of a group deleted in one scan
@@ -68,7 +67,7 @@ func (s *sweeper) sweep(ctx context.Context) {
 			r.sweep.scanned, r.sweep.retired = false, nil
 		case r.backoff.Closed(now), s.manifest != nil && r.published == nil:
 		case s.sweepOne(ctx, r):
-			s.reclaim(ctx) // appends continued during the requests
+			s.reclaim(ctx) // appends may have filled memory during the calls to the store
 		}
 	}
 }
@@ -95,8 +94,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
 	// With a manifest, scan needs r.published, which is non-nil only while this node holds its claim on the group's
-	// root. The caller has checked that, but it must be checked again: collect runs flushes between its deletions, and
-	// this node may give up the claim if one of them fails.
+	// root. The caller has checked r.published, but it may be nil by now: collect runs flushes between its deletions,
+	// and this node may give up the claim if a flush fails.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -130,7 +129,7 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	}
 	for _, key := range r.sweep.retired.keys {
 		if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
-			continue // another group owns it; Sweep drops the shared reference
+			continue // another group owns the object; s.forget only drops this group's reference to it
 		}
 		if invariants.Enabled && r.published != nil {
 			r.checkUnneeded(key)

@@ -18,7 +18,7 @@ import (
 // uploader builds cold objects, puts them into the object store and commits their locations.
 type uploader struct {
 	store       objstore.Store
-	claim       *atomic.Pointer[claim] // nil without a manifest; uploads then need not wait for the store to be verified
+	claim       *atomic.Pointer[claim] // holds nil until the store is verified (see putsBlocked); nil without a manifest
 	objectBytes int64                  // target payload of an object
 	compress    func(group uint32) bool
 	count       *FlushStats
@@ -41,9 +41,9 @@ func (u *uploader) putsBlocked(now time.Time) bool {
 
 // storeObject uploads the chunks as one cold object, and records their locations in the group's state.
 //
-// After an error, the caller need not log it or back off. storeObject has already started the backoff: that of all
-// uploads if the upload failed, and otherwise that of the group. A commit that returned an error may still be applied
-// later.
+// After an error, the caller need not log it or back off. If the upload failed, storeObject has paused all uploads.
+// After any other error, it has paused this group's background jobs. A commit that returned an error may still be
+// applied later.
 func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
 	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
 	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))

@@ -29,7 +29,7 @@ type appender struct {
 	ids     identities
 	errs    errorWriter
 
-	lookupWait time.Duration // bounds the optional reads before and after an append
+	lookupWait time.Duration // timeout of the optional lookups in precheck and alignDuplicate
 }
 
 // append serves a POST to a stream, which appends data, closes the stream, or does both. The caller has already
@@ -191,7 +191,7 @@ func parseContentType(head http.Header) (string, error) {
 	if !isContentType(contentType) {
 		return "", fmt.Errorf("%w: Content-Type %.60q", errHeader, contentType)
 	}
-	for _, other := range head["Content-Type"][1:] { // some client libraries add a second Content-Type to the application's
+	for _, other := range head["Content-Type"][1:] { // some client libraries add their own after the application's header
 		if stream.MediaType(other) != stream.MediaType(contentType) {
 			return "", fmt.Errorf("%w: Content-Type is given twice, as %.60q and %.60q", errHeader, contentType, other)
 		}
@@ -248,8 +248,8 @@ func (a *appender) alignDuplicate(ctx context.Context, c *stream.Command, result
 // of Producer-Seq. For a range, it returns LAST in p.Seq, and LAST minus FIRST in span.
 //
 // A client that sends a range must omit Producer-Seq. A server that does not support ranges then sees incomplete
-// producer headers, and refuses the append (PROTOCOL.md 5.2.1). With Producer-Seq, that server would count the whole
-// range as one sequence number.
+// producer headers, and refuses the append (PROTOCOL.md 5.2.1). If the client sent Producer-Seq too, such a server
+// would accept the append, and count the whole range as one sequence number.
 func parseProducerRange(head http.Header) (p stream.Producer, span uint64, err error) {
 	text, found := header(head, hProducerRange)
 	if !found {

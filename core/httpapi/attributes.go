@@ -29,7 +29,7 @@ func (h *attributeHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		return h.auth.granted(r, access.Read, &t, func() error { return h.get(w, r, t) })
-	case http.MethodPut: // attributes are set at creation, so changing them needs the same permission
+	case http.MethodPut: // attributes are set at creation, so changing them also needs the permission to create
 		return h.auth.granted(r, access.Create, &t, func() error { return h.put(w, r, t) })
 	}
 	return notAllowed(w, "GET, HEAD, PUT, OPTIONS")
@@ -111,7 +111,7 @@ func parseAttributes(text []byte) ([]byte, error) {
 	if len(text) > stream.MaxAttributes {
 		return nil, errLongAttributes
 	}
-	if _, err := stream.FrameJSON(nil, text, true); err != nil { // stricter than package json
+	if _, err := stream.FrameJSON(nil, text, true); err != nil { // stricter than encoding/json, e.g. on nesting depth
 		return nil, fmt.Errorf("%w: %v", errAttributes, err)
 	}
 	known, err := decodeAttributes(text)

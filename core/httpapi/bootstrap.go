@@ -15,8 +15,8 @@ import (
 // offset.
 //
 // An attempt fails if a new snapshot, a trim or a recreation of the stream removes its starting point. The next attempt
-// then usually finds a different starting point. That resets the count, so the limit ends only retries that make no
-// progress.
+// then usually finds a different starting point, and the count of attempts restarts. So the limit ends only retries
+// that make no progress.
 const bootstrapTries = 3
 
 // bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the

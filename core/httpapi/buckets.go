@@ -260,7 +260,7 @@ func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, 
 const (
 	purgeTime        = 30 * time.Second // limit for one request; the client repeats the request to continue
 	purgePause       = 100 * time.Millisecond
-	purgeConcurrency = 32 // streams
+	purgeConcurrency = 32 // streams deleted at a time
 )
 
 // purge deletes a bucket and all its streams, including those that clients create meanwhile. It is not atomic: if it

@@ -155,7 +155,7 @@ func resultTag(result *stream.Result) string {
 
 // appendedTag returns the entity tag that a stream had right after an append, or "" if that tag is unknown.
 //
-// If a producer retries an append that is already stored, the result must be the tag after the original append. The
+// If a producer retries an append that is already stored, it must get the tag from after the original append. The
 // stream's current tag would be wrong, because others may have written in between. If the client then sent the current
 // tag in If-Match, its next append would succeed although it has not seen those writes.
 func appendedTag(c *stream.Command, result stream.Result) string {
@@ -163,7 +163,9 @@ func appendedTag(c *stream.Command, result stream.Result) string {
 		return ""
 	}
 	if result.Info == nil && (len(c.Data) == 0 || result.Duplicate) {
-		return "" // a leader of release 0.2 sends no Info, and in a fork result.Next may have the source's incarnation
+		// The stream's incarnation is unknown here. A leader of release 0.2 sends no Info, and in a fork the offset
+		// result.Next may have the source's incarnation.
+		return ""
 	}
 	result.Closed = result.Closed && c.Close
 	return resultTag(&result)

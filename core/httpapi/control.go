@@ -43,7 +43,7 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path stri
 	}
 	defer grant.End()
 	b := h.bodies.newBody(grant.Client)
-	defer b.release(false) // a proxy may still be sending the data
+	defer b.release(false) // do not reuse the buffer: control.Hop may still be forwarding b.data to another node
 	if err := b.read(r, controlLimit(r.Method, path)); err != nil {
 		return err
 	}

@@ -112,7 +112,7 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	}
 	if c.ContentType == "" {
 		source, err := h.present.Head(r.Context(), c.Fork.Source)
-		if err != nil && !h.nameTaken(r, c.Name) { // a retry must succeed even if the source is gone by now
+		if err != nil && !h.nameTaken(r, c.Name) { // if the fork exists, a retry must succeed even without the source
 			return forkSourceError(err)
 		}
 		c.ContentType = source.ContentType
@@ -155,7 +155,7 @@ func parseExpiry(head http.Header) (stream.Expiry, error) {
 		if err != nil {
 			return expiry, fmt.Errorf("%w: Stream-Expires-At %.40q", errHeader, expires)
 		}
-		expiry.ExpiresAt = max(at.UnixMilli(), 1) // 0 means none
+		expiry.ExpiresAt = max(at.UnixMilli(), 1) // 0 would mean that the stream never expires
 	}
 	return expiry, nil
 }
@@ -239,7 +239,7 @@ func (h *creator) checkAbsent(r *http.Request, name stream.Name, tags []string, 
 	info := result.Info
 	if errors.Is(err, stream.ErrExists) {
 		existing, failed := h.present.Head(r.Context(), name)
-		if failed != nil { // such as a deleted stream that forks still read
+		if failed != nil { // for example, the name belongs to a soft-deleted stream
 			return result, err
 		}
 		info = &existing

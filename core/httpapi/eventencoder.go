@@ -16,7 +16,7 @@ import (
 // those bytes back until the rest of the character has arrived or the stream is closed.
 type eventEncoder struct {
 	frames   *frameEncoders
-	pos      uint64 // end of the bytes that were read
+	pos      uint64 // stream position after the bytes that were read, including the held ones
 	limit    uint64 // maximum bytes in one data event; 0 if the client set no limit
 	cursor   uint64 // Stream-Cursor value for this client alone; 0 if it uses the shared one
 	nHeld    int    // bytes of an incomplete character before pos, not sent yet
@@ -59,8 +59,8 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	})
 }
 
-// shared takes the stream changes that are to be sent next. If it can, it returns the SSE encoding that all readers of
-// the stream share. It returns nil if this client needs its own encoding, which is so in each of these cases:
+// shared returns the SSE encoding that all readers of the stream share for entries, the changes to be sent next. It
+// returns nil if this client needs its own encoding, which is so in each of these cases:
 //   - there is more than one change;
 //   - the change begins or ends inside a UTF-8 character;
 //   - the client reads by record number or as NDJSON;
@@ -198,8 +198,8 @@ func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 // sharesCursor reports whether this client gets the same Stream-Cursor value as all other readers. That shared value
 // comes from the clock, and grows by one every 20 s (see cursors.interval).
 //
-// A client must get a higher value than the one that it sent. If the shared value is too low for that, the client has
-// its own, in enc.cursor. Once the shared value exceeds enc.cursor, sharesCursor clears that field.
+// A client must get a higher value than its request had. If the shared value is too low for that, the client gets a
+// private one, enc.cursor. Once the shared value exceeds enc.cursor, sharesCursor clears that field.
 func (enc *eventEncoder) sharesCursor() bool {
 	if enc.cursor > 0 && enc.cursor < enc.frames.cursors.interval() {
 		enc.cursor = 0

@@ -54,9 +54,8 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 
 // openReader returns a live reader and its first page.
 //
-// There is nothing to read if a client reconnects at the tail of a closed stream, and its Last-Event-ID shows that it
-// already knows that the stream is closed. In that case openReader itself responds with 204, and returns a nil reader
-// and no error.
+// A client may reconnect at the tail of a closed stream, with a Last-Event-ID that shows that it was already told of
+// the closure. Nothing is left to send, so openReader itself responds with 204, and returns a nil reader and no error.
 func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) (*liveReader, *store.Page, error) {
 	if err := q.resume(r.Header); err != nil {
 		return nil, nil, err

@@ -140,7 +140,7 @@ func (f *followRequest) admitList(r *http.Request, bucket string) error {
 // time, and even a client without a credential can send one. To keep such clients from using up the CPU, the server
 // checks only a few long lists at a time. Other requests with long lists wait for their turn.
 func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) error {
-	if b.mem.all > 0 { // the body is larger than freeBody
+	if b.mem.all > 0 { // a long list: only a body larger than freeBody has reserved memory
 		turn := f.h.listChecks.Claim(f.grant.Client, nil)
 		defer turn.Release()
 		if err := b.mem.whileWaiting(ctx, func(ctx context.Context) { turn.Grow(ctx, 1, fair.Patient) }); err != nil {
@@ -213,7 +213,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	defer to.end()
 	warned := false
 	defer f.grant.Watch(true, func() {
-		if cancel(); warned { // still running after the first call, so a write is blocked on the client
+		if cancel(); warned { // the previous call did not end the request, so a write is blocked on the client
 			to.Interrupt()
 		}
 		warned = true

@@ -173,7 +173,7 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 	}
 	advertisePath(w.Header(), t)
 	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read) {
-		return store.ErrElsewhere // forward it while its body is still unread
+		return store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
 	}
 	if err := checkInputs(w, r, t); err != nil {
 		r = refuseAfterAsk(r, err)
@@ -245,7 +245,7 @@ func operation(method string) access.Operation {
 func (h *Handler) serveGranted(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	t.client = grant.Client
 	if r.Method == http.MethodGet {
-		return h.reads.get(w, r, t, grant) // a live reader outlives this call
+		return h.reads.get(w, r, t, grant) // no deferred End: an SSE reader may outlive this call, and keeps the grant
 	}
 	defer grant.End()
 	switch r.Method {

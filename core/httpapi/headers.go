@@ -108,8 +108,7 @@ func header(h http.Header, name string) (string, bool) {
 	return values[0], true
 }
 
-// wantsClosed reports whether the request has Stream-Closed: true. Other values count as
-// absent.
+// wantsClosed reports whether the request has Stream-Closed: true. With any other value, the header is ignored.
 func wantsClosed(h http.Header) bool {
 	value, _ := header(h, hStreamClosed)
 	return isTrue(value)

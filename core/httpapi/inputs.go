@@ -155,7 +155,8 @@ func checkHeaders(response, request http.Header, on routes) error {
 	var ignored []string
 	for name, values := range request {
 		i := lookUp(knownHeaders[:], name)
-		if i < 0 || name == hStreamClosed && !slices.ContainsFunc(values, isTrue) { // PROTOCOL.md 4.1
+		// Stream-Closed counts as absent unless its value is "true" (PROTOCOL.md 4.1).
+		if i < 0 || name == hStreamClosed && !slices.ContainsFunc(values, isTrue) {
 			continue
 		}
 		switch known := knownHeaders[i]; {
@@ -172,8 +173,8 @@ func checkHeaders(response, request http.Header, on routes) error {
 	return nil
 }
 
-// maxParameters is the most query parameters that a request may have. It must be lower than the limit of package
-// net/url, which discards the whole query if it has too many parameters.
+// maxParameters is the most query parameters that a request may have. It must be lower than the number of parameters
+// at which package net/url discards the whole query.
 const maxParameters = 1000
 
 // checkParameters refuses a query in which a known parameter is malformed, has conflicting values, or does not belong

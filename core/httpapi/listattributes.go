@@ -32,7 +32,8 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 	limit := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
 	mem := reservation{memory: h.responses, client: client, isLarge: 2*limit > smallBody}
 	defer mem.release()
-	if err := mem.growTo(r.Context(), 2*limit); err != nil { // once for the list, and once for a batch of lookups or the list's JSON
+	// Reserve limit twice: once for the attributes in the list, and once for a batch of lookups or, later, the JSON text.
+	if err := mem.growTo(r.Context(), 2*limit); err != nil {
 		return err
 	}
 	if err := h.addWithAttributes(r.Context(), access.Further(r), list, listed); err != nil {

@@ -27,7 +27,7 @@ type liveReader struct {
 	h           *sseHandler
 	watch       *feed.Watch
 	direct      syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
-	incarnation uint64          // incarnation in the offsets of newly appended bytes
+	incarnation uint64          // the incarnation that offsets of new appends carry (stream.Info.Present)
 	silent      bool
 	timerFired  atomic.Bool // the timer fired
 	hungUp      atomic.Bool // the client hung up
@@ -42,7 +42,7 @@ type liveReader struct {
 	timer  *time.Timer
 	rotate time.Time
 
-	unwatch func() // stops the policy's calls of revoke; nil if the grant cannot be revoked
+	unwatch func() // unregisters r.revoke from grant.Watch; nil if the grant cannot be revoked
 }
 
 // start runs the reader in the background until the client leaves, the stream ends, or the server drains. Call
@@ -129,7 +129,8 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 		if page != nil {
 			before := r.enc.pos
 			more := r.sendPage(ctx, page, first)
-			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before) // a page with an Age may be outdated, so read again
+			// If Age is not 0, the page's tail may be outdated. Read again until such a page brings no new data.
+			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before)
 			page.Release()
 			if !more || r.handleSignals() {
 				return false
@@ -231,7 +232,7 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 			if err := r.wire.begin(out); err != nil {
 				return out, err
 			}
-			if r.mem.endTransfer() { // eviction interrupts only writes, so disable it while the next piece is read
+			if r.mem.endTransfer() { // prevent eviction while reading the next piece: only writes can be interrupted
 				return out, errEvicted
 			}
 			out = out[:0]

@@ -127,8 +127,8 @@ func (r *liveReader) revoke() {
 // disconnects or its permission is revoked. tick returns false if the connection must end: its lifetime is over, the
 // client has left, or the grant is revoked.
 //
-// Otherwise tick sends a heartbeat if nothing was sent since the previous tick. It learns that from the flag r.silent,
-// which every send clears. Clearing a flag is cheaper than reading the clock on every send.
+// Otherwise tick sends a heartbeat if nothing was sent since the previous tick. To detect that, tick sets r.silent, and
+// every send clears it. Clearing a flag is cheaper than reading the clock on every send.
 func (r *liveReader) tick() bool {
 	r.timerFired.Store(false)
 	left := time.Until(r.rotate)

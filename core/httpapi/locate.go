@@ -50,7 +50,7 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 
 // findRecord translates the record number that q asks for into an offset, and stores that in q.from. An SSE client that
 // reconnects repeats its original URL, and sends its current offset in Last-Event-ID. In that case, findRecord uses
-// this offset and ignores the record number in the URL.
+// the header's offset and ignores the record number in the URL.
 //
 // current is nil on the first attempt of a read. On a retry after a trim, it is the stream's latest state.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
@@ -61,7 +61,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if current != nil {
 		info = *current
 	} else {
-		info, err = l.present.Head(ctx, name) // needs the latest state: a checkpoint may lack records that the client has read
+		// This needs the latest state. An edge's view from a checkpoint may lack records that the client has read.
+		info, err = l.present.Head(ctx, name)
 	}
 	if err == nil && !info.Counted {
 		err = stream.ErrUncounted

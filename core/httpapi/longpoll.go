@@ -83,7 +83,7 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 		if !stale || err != nil {
 			return page, err
 		}
-		if !read.Earliest { // a read from offset -1 stays relative, because a trim may still move its start
+		if !read.Earliest { // keep offset -1 as it is, because a trim may still move the earliest offset
 			read.From, read.Now = page.Info.At(page.Next), false
 		}
 		page.Release()
@@ -106,7 +106,7 @@ func (h *longPoller) awaitEvent(ctx context.Context, watch *feed.Watch, timeout 
 }
 
 // await waits for the stream to change. It then adds the new data from the change feed to the given page, which must be
-// empty. If the feed lacks some of that data, or the data exceeds maxBytes, await leaves the page empty and sets stale.
+// empty. If the feed lacks some of that data, or the data exceeds maxBytes, await leaves the page empty and returns true.
 // The caller must then read the data from the stream.
 func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.Page, maxBytes uint64, timeout <-chan time.Time) (stale bool, err error) {
 	var buffer [usualBatch]*feed.Entry

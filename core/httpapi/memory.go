@@ -21,8 +21,8 @@ const (
 	smallBody = 64 << 10
 )
 
-// memory is the memory budget of all request bodies, or of all responses. When it is used up, it evicts (aborts)
-// uploads or downloads that have stalled, and those of the clients that use the most memory.
+// memory is the memory budget of all request bodies, or of all responses. When the budget is used up, a request that
+// needs memory evicts (aborts) uploads or downloads: stalled ones, and those of the clients that use the most memory.
 type memory struct {
 	kind       string
 	stall      time.Duration // a transfer may be evicted after this long without progress
@@ -30,7 +30,7 @@ type memory struct {
 	wait       time.Duration // longest wait for memory
 
 	mu     sync.Mutex // lock order: a budget's lock first, then mu
-	active list.List  // of *transfer that wait for their client, ordered by their last progress
+	active list.List  // each *transfer that is waiting for its client; the least recent progress comes first
 }
 
 func newMemory(kind string, size int64, wait, stall time.Duration) *memory {
@@ -40,22 +40,22 @@ func newMemory(kind string, size int64, wait, stall time.Duration) *memory {
 // reservation is the memory reserved for one request body or response. The zero value holds none.
 type reservation struct {
 	memory     *memory
-	client     string    // the client that is charged (access.Grant.Client)
+	client     string    // the client whose memory use this counts towards (access.Grant.Client)
 	all, large int64     // bytes taken from memory.all and memory.large
 	isLarge    bool      // larger than smallBody
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer represents an upload or download that has reserved memory. Other requests use it to evict (abort) the upload
-// or download when they need that memory. It is the only part of a reservation that they may access.
+// transfer represents an upload or download that has reserved memory. Another request that needs the memory evicts
+// (aborts) the upload or download through its transfer. Other requests may access no other part of a reservation.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
 
 	// Guarded by memory.mu.
-	source   interrupter // nil while it cannot be evicted
+	source   interrupter // what an eviction interrupts; nil while the transfer cannot be evicted
 	evicted  bool
-	weight   int64 // bytes of its reservation
+	weight   int64 // bytes reserved, as of the last markProgress
 	progress time.Time
 	element  *list.Element // in memory.active, or nil
 }
@@ -177,8 +177,8 @@ const evictionRounds = 4
 //
 // To free memory, await aborts other uploads or downloads. It works in evictionRounds rounds of equal length. Each
 // round first aborts transfers that have stalled. After a fifth of the round, it also aborts transfers of clients that
-// use more memory than this one. That second step is delayed because, in a burst of requests, those transfers soon
-// finish by themselves.
+// use more memory than the claim's client. That second step is delayed because, in a burst of requests, those transfers
+// soon finish by themselves.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)

@@ -25,7 +25,7 @@ type multipartWriter struct {
 	*multipart.Writer
 	out         *bufio.Writer
 	client      writeDeadline
-	contentType string    // of the next messages
+	contentType string    // the Content-Type of the parts that write begins
 	part        io.Writer // the current message; nil between messages
 	comma       bool      // a trailing comma is held back, because it may belong to the message separator
 	err         error
@@ -51,7 +51,7 @@ func (s *sender) Write(p []byte) (int, error) {
 	if err := s.conn.Send(s.w, [][]byte{p}); err != nil {
 		return 0, err
 	}
-	if s.mem.endTransfer() { // it was interrupted
+	if s.mem.endTransfer() { // another request has evicted this response to get its memory
 		return 0, errEvicted
 	}
 	return len(p), nil

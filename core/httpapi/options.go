@@ -29,10 +29,10 @@ type Options struct {
 	Reader  store.Reader
 	Tails   Tails
 	Records store.Seeker // finds records by their number; if nil, reads by record number are forwarded to Elsewhere
-	Present store.Reader // for reads that need the current state, where Reader may be stale; default: Reader
+	Present store.Reader // replaces Reader, which may be stale, when the latest state is needed; default: Reader
 	Buckets Buckets
 	Changes follow.Feed  // for requests that follow many streams
-	Control http.Handler // serves requests below __ds; default: 404
+	Control http.Handler // serves the subscription API, below the path segment __ds; default: 404
 
 	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally reads the stream, and
 	// waits if there is no data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one
@@ -74,9 +74,9 @@ type Options struct {
 	Uncached     bool // forbid all caching
 	Private      bool // forbid shared caches to keep pages
 
-	Origins     []string // of the web pages that may read and write; default: all, "*"
-	Credentials bool     // browsers may send cookies and client certificates; not with "*"
-	PublicURL   string   // of the server, for Location headers; web pages of this origin may write, too
+	Origins     []string // origins of the web pages that may read and write; default: "*", which allows all
+	Credentials bool     // browsers may send cookies and client certificates; not if Origins has "*"
+	PublicURL   string   // the server's URL, for Location headers; its origin may write even if not in Origins
 
 	Now    func() time.Time // default time.Now
 	Random func(n int) int  // uniform in [0, n); default math/rand

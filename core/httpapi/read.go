@@ -43,14 +43,14 @@ func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, gran
 func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) (err error) {
 	q, err := parseQuery(r.URL.RawQuery)
 	defer func() {
-		if err != nil || q.mode != events { // a live reader may outlast this call, and ends the grant itself
+		if err != nil || q.mode != events { // an SSE reader may outlast this call, and ends the grant itself
 			grant.End()
 		}
 	}()
 	if err == nil && q.mode != catchUp {
 		var streams *liveStreams
 		streams, err = takeLiveStream(w, r)
-		defer streams.release() // over HTTP/2, a live read ends before its handler
+		defer streams.release() // not too early: over HTTP/2, a live read never outlasts this call
 		if err == nil {
 			err = h.admitLive(r.Context(), &grant)
 		}
@@ -134,7 +134,8 @@ func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *st
 		return err
 	}
 	version := page.Info.Version()
-	if q.limit > 0 && !version.Closed { // an edge may have read the page from a checkpoint, whose tail is old
+	// An edge may serve a read with max_bytes from a checkpoint. The tail in page.Info is then outdated, so look it up.
+	if q.limit > 0 && !version.Closed {
 		info, err := h.reader.Head(r.Context(), q.target.name)
 		if err != nil {
 			return err
@@ -246,7 +247,8 @@ func (h *readHandler) followRetention(r *http.Request, q *query, serve func(curr
 		}
 		info, failed := h.present.Head(r.Context(), q.target.name)
 		switch {
-		case failed != nil && q.earliest(): // no node is reachable, so report the trim that the checkpoint in the object store shows
+		case failed != nil && q.earliest():
+			// For example, an edge has found the trim in a checkpoint, and can reach no node. Report the trim.
 			return err
 		case failed != nil:
 			return failed

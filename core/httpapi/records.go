@@ -211,7 +211,7 @@ const (
 	typeEnvelope  = "application/vnd.durable-stream-record+json"
 )
 
-// writeRecords responds with the complete records in a page, up to the client's limit. It reads the page before it
+// writeRecords responds with the complete records in a page, at most max_records of them. It reads the page before it
 // responds, because the response headers include the number of records.
 func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
 	size := int64(page.Next - page.From)
@@ -246,7 +246,7 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 	setUint(head, "Content-Length", uint64(len(body)))
 	w.WriteHeader(http.StatusOK)
 	mem.markProgress(client)
-	_, _ = w.Write(body) // a client that has left needs no answer
+	_, _ = w.Write(body) // fails only if the client is gone or was evicted, so nobody can be told
 	return nil
 }
 

@@ -25,7 +25,7 @@ func (e goneOffsetError) Error() string {
 		"discard what you read after offset %s and resume there", e.resume)
 }
 
-// Unwrap returns the sentinel.
+// Unwrap makes errors.Is match stream.ErrForeignOffset.
 func (goneOffsetError) Unwrap() error { return stream.ErrForeignOffset }
 
 // suggestResume handles err, the error of a read. If the read's offset does not belong to the stream

@@ -15,7 +15,7 @@ const (
 	readStream routes = 1 << iota
 	headStream
 	createStream
-	appendStream // or close
+	appendStream // a POST that appends to a stream or closes it
 	deleteStream
 	postBatch
 	postTransaction
@@ -108,8 +108,8 @@ func IsStream(u *url.URL) bool {
 	return err == nil && t.name != "" && t.part == ""
 }
 
-// Values of the Stream-Extensions response header, which lists protocol extensions. A response gets these two values if
-// the request's URL has an affinity key or names a transaction, respectively (see advertisePath).
+// Values of the Stream-Extensions response header, which lists protocol extensions. A response gets tokenAffinity if
+// the request's URL has an affinity key, and tokenTransaction if the URL names a transaction (see advertisePath).
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"

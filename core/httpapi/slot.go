@@ -29,7 +29,7 @@ type slot struct {
 	evicted atomic.Bool
 
 	mu       sync.Mutex
-	revoked  func() // callback of Grant.Watch; nil while no watch is registered
+	revoked  func() // ends the read; the read registers it with Grant.Watch; nil while none is registered
 	released bool
 }
 

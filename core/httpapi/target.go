@@ -18,10 +18,10 @@ type target struct {
 	bucket string
 	name   stream.Name // "" for a bucket; for $transaction, "bucket/affinity-key"
 	part   string      // subresource, "" without one
-	at     string      // offset of a subresource: in the path, or ?offset= below __ds; "" without one
+	at     string      // the subresource's offset, from the path or, in the built-in bucket, from ?offset=; may be ""
 	affine bool        // the path has an affinity key
 	url    string      // path of the stream or bucket, percent-encoded
-	client string      // the client that is charged (access.Grant.Client); set once the request is allowed
+	client string      // whose limits the request counts against (access.Grant.Client); set once it is allowed
 	signed bool        // the request was allowed by the token of a signed URL; set for PUT of a stream
 }
 
@@ -47,7 +47,7 @@ const (
 	maxBucketName = 64
 	bucketLetters = "abcdefghijklmnopqrstuvwxyz0123456789_-"
 
-	maxBucketedName = 122 // bytes of a stream's name outside the built-in bucket
+	maxBucketedName = 122 // maximum bytes of "bucket/name", for a stream outside the built-in bucket
 )
 
 // reservedBuckets are names that no bucket may have. A bucket's name is the first segment of its URL, and servers and
@@ -236,12 +236,12 @@ func tokenQuery(r *http.Request) string {
 
 // setLocation sets the Location header to the URL of a stream that the request has created.
 //
-// If the request used a signed URL, the Location includes that URL's token, so that the client can use it. Any other
-// access token is left out, because it may belong to an application backend. The backend may pass the Location on to
-// its users, who must not get the backend's token.
+// If the request used a signed URL, the Location includes that URL's token, so that the client can follow the
+// Location. Any other access token is left out, because it may belong to an application backend. The backend may pass
+// the Location on to its users, who must not get the backend's token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url
-	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // not if it came in the header
+	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // the token was in the URL, not in a header
 		location += "?" + tokenQuery(r)
 		head["Cache-Control"] = noStore
 	}

@@ -15,7 +15,7 @@ type requestTracker struct {
 	drained  chan struct{} // signalled when active falls to zero during a drain
 
 	live     atomic.Int64    // open long-polls and SSE connections
-	stop     context.Context // of live readers; done at a drain
+	stop     context.Context // live readers end when it is done; a drain cancels it
 	stopLive func()          // cancels stop and wakes the live readers
 }
 

@@ -26,7 +26,7 @@ type wire interface {
 // net/http keeps no buffers and no goroutine for a hijacked connection.
 type rawWire struct {
 	conn   *writev.Conn
-	hangup *socket.Hangup // nil if a goroutine of its own detects the hang-up
+	hangup *socket.Hangup // watches for a disconnect; nil if awaitEnd does that instead (see sseConns.watch)
 }
 
 func (c rawWire) send(p []byte) error { return c.conn.WriteWhole(p) }
@@ -56,7 +56,7 @@ func (c rawWire) awaitEnd(gone func()) {
 
 // sseConns holds the state that all SSE connections share, whether they read one stream or follow many streams.
 type sseConns struct {
-	hangups socket.Hangups // of clients over HTTP/1.1
+	hangups socket.Hangups // detects when HTTP/1.1 clients disconnect
 	rotate  time.Duration
 	now     func() time.Time
 	random  func(n int) int

@@ -34,11 +34,11 @@ func (u *BucketUsage) Add(v BucketUsage) {
 // before it is changed.
 type account struct {
 	generation uint32
-	streams    int64 // this count and bytes can be recomputed from the streams
+	streams    int64 // the fields streams and bytes can be recomputed from the stream entries
 	bytes      int64
 	appends    uint64
 	written    uint64
-	time       int64     // the integral below covers the time up to this one, in Unix milliseconds
+	time       int64     // when the field stored was last brought up to date, in Unix milliseconds
 	stored     [2]uint64 // integral of bytes over milliseconds, as 128 bits with the high word first
 }
 
@@ -184,8 +184,8 @@ func (c *Command) copied() int64 {
 // Added returns how many bytes of its bucket's quota a command needs. Call it only if Grows is true for the command. It
 // does not modify the machine.
 //
-// Usually the command needs quota for all bytes that it brings (see Command.MaxAdded). But new attributes, or a new
-// stream snapshot, replace the current ones, and so need at most the difference in size.
+// Usually the result is Command.MaxAdded. But new attributes, or a new stream snapshot, replace the current ones, and
+// so need quota for at most the difference in size.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {
@@ -245,7 +245,7 @@ func (m *Machine) Grows(c *Command) bool {
 	}
 	s, found := m.streams.Get(c.Name)
 	switch {
-	case c.Op == OpCopy: // only a pending fork needs quota to copy its inherited bytes
+	case c.Op == OpCopy: // copying inherited bytes needs quota only while the fork is pending
 		return found && s.pending
 	case c.Op == OpCreate && !found:
 		return m.CheckName(c.Name) == nil // otherwise the stream belongs to another group

@@ -7,9 +7,9 @@ import (
 	"ursula/core/base/invariants"
 )
 
-// append adds data, closes the stream, or does both (PROTOCOL.md 5.2, 5.3). The first check that applies decides the
-// result. The order is: missing stream, wrong identity, duplicate append, stale producer, closed stream, wrong content
-// type, wrong producer sequence number, wrong Stream-Seq, failed condition.
+// append adds data, closes the stream, or does both (PROTOCOL.md 5.2, 5.3). If several of the following are true,
+// the first decides the result: missing stream, wrong identity, duplicate append, stale producer, closed stream, wrong
+// content type, wrong producer sequence number, wrong Stream-Seq, failed condition.
 func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	s, err := m.writable(c.Name, c.Now)
 	if err == nil {

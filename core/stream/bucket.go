@@ -14,8 +14,8 @@ import (
 //   - Deleting a bucket first closes its fence in every group. So no stream is created in a deleted bucket.
 //   - A group refuses to close the fence while it has a stream of the bucket. So deleting a bucket loses no stream.
 //
-// Each change of a bucket carries an epoch, a number that is higher than that of the previous change. A fence stores
-// the epoch of its last change, and ignores a change with a lower one. So a delayed command cannot undo a later one.
+// Each change of a bucket carries an epoch, a number that rises from one change to the next. A fence stores the epoch
+// of its last change, and rejects a change with a lower epoch. So a delayed command cannot undo a later one.
 
 // Errors of OpBucket.
 var (
@@ -74,8 +74,8 @@ func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 
 // changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a bucket. It is idempotent.
 //
-// Opening or closing fails with ErrStaleBucket if the command's epoch is outdated. Result.Next.Position then holds the
-// fence's current epoch instead of a position. Callers use this to find out the epoch.
+// Opening or closing fails with ErrStaleBucket if the fence has a higher epoch than the command, or has the command's
+// epoch but the opposite state. Result.Next.Position then tells the caller the fence's epoch, instead of a position.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.fence(c.Bucket)
 	switch {

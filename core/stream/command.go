@@ -41,11 +41,11 @@ type Command struct {
 	Close       bool
 
 	// Create only.
-	Confirm bool // the command must not add a stream (the limit is reached), and succeeds only if the stream exists
+	Confirm bool // set once --max-streams is reached: the create may match an existing stream, but not add one
 	Expiry  Expiry
-	Past    *OffsetHistory // for a fork: the incarnations that the offsets of its inherited bytes carry
+	Past    *OffsetHistory // for a fork: the source's incarnations, so that inherited bytes keep their offsets
 	Fork    *Fork
-	Before  *uint64 // the number of records that a fork inherits, or that precede Position in OpTrim; nil if not counted
+	Before  *uint64 // number of records before Fork.At, or before Position in OpTrim; nil if records are not counted
 
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
@@ -53,7 +53,7 @@ type Command struct {
 	// The following fields describe stream snapshots and trims. A command that creates a fork of a trimmed stream uses
 	// them too, because the fork inherits its source's stream snapshot and first untrimmed position.
 	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
-	Replaces string     // OpPublish: the digest that the current snapshot must have, or empty
+	Replaces string     // OpPublish: if set, the Published.Digest that the current stream snapshot must have
 	First    Mark       // OpCreate and OpRetain: the first byte that the fork inherits; earlier ones were trimmed
 
 	// Ref and ID say what the command refers to:
@@ -68,7 +68,7 @@ type Command struct {
 	SkipGrace      bool   // OpExpire: tells the proposer to leave Grace at 0, for no grace period
 
 	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
-	Outbox   uint64   // OpSettle: the outbox entry that is complete
+	Outbox   uint64   // OpSettle: the outbox entry to remove, now that its reference is released
 	Flush    *Flush   // OpFlush
 	Objects  []uint64 // OpSweep and OpReturn
 	Metadata *MetadataBatch
@@ -97,7 +97,7 @@ func (c *Command) Level() uint64 {
 		fields = 2
 	case c.Ends != nil, c.Match != nil, c.Before != nil, len(c.Attributes) > 0, c.Snapshot != nil, c.First != Mark{}:
 		fields = 1
-	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // builds at version 0 have only the built-in bucket, and check no creation fence
+	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // feature version 0 has no other buckets, and checks no creation fence
 		fields = 1
 	}
 	return max(fields, c.Op.properties().level)
@@ -180,7 +180,7 @@ type Limits struct {
 const DefaultMaxProducers = 10_000
 
 // Expiry says when a stream expires: never, after it has been unused for TTL seconds, or at the fixed time ExpiresAt.
-// At most one of the two fields is set.
+// A stream cannot have both a TTL and a fixed time.
 type Expiry struct {
 	TTL       int64 // seconds of idleness; -1 means none, 0 expires at once
 	ExpiresAt int64 // Unix milliseconds; 0 means none
@@ -205,7 +205,7 @@ func Forever() Expiry { return Expiry{TTL: -1} }
 // Fork says where a stream's inherited bytes come from.
 type Fork struct {
 	Source    Name
-	SourceID  uint64 // incarnation of the source; the fork cannot be completed from any other
+	SourceID  uint64 // incarnation of the source; creating the fork fails if the source now has another one
 	At        uint64 // position of the first byte that is not inherited
 	Depth     uint64 // length of the chain of sources: the source, its own source, and so on
 	Requested Offset // Stream-Fork-Offset as requested; its Position is CurrentTail if there was none

@@ -50,8 +50,8 @@ const (
 	// tagLevel encodes the feature version in an OpUpgrade, if that version is 2 or higher. Lower versions are encoded
 	// under tagAt.
 	//
-	// The separate tag stops replicas of release 0.2, which cannot run version 2. They do not know the tag, and so
-	// refuse the command. If the version were encoded under tagAt, they would accept the upgrade. They would then apply
+	// The separate tag makes replicas of release 0.2, which cannot run version 2, refuse the command: they do not know
+	// the tag. If the version were encoded under tagAt, they would accept the upgrade. They would then apply
 	// the rest of the log by their old rules, and diverge from the other replicas.
 	tagLevel = 50
 
@@ -85,8 +85,8 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	return append(appendOptional(dst, c), tagEnd)
 }
 
-// appendOptional encodes the less common fields of c. They are all zero in a plain append, which has no options such as
-// a condition or an identity.
+// appendOptional encodes the less common fields of c. It writes nothing for an append without options such as a
+// condition or an identity.
 func appendOptional(dst []byte, c *Command) []byte {
 	if c.Fork != nil {
 		dst = appendFork(append(dst, tagFork), c.Fork)

@@ -47,7 +47,7 @@ type Version struct {
 	Closed      bool
 }
 
-// Tag returns the version's entity tag (ETag). A read that returns the whole stream at this version has the same ETag.
+// Tag returns the version's entity tag (ETag). It equals the ETag of a read of the whole stream at this version.
 func (v Version) Tag() string {
 	tag := strconv.AppendUint(append(make([]byte, 0, 48), '"'), v.Incarnation, 10)
 	tag = strconv.AppendUint(append(tag, ":0:"...), v.Tail, 10)
@@ -88,8 +88,8 @@ func (r *Result) Version() (v Version, ok bool) {
 //   - The incarnation in r.Next is not the current one. That happens for a stream migrated from release 0.1, and for a
 //     fork or a restored stream that has not grown yet.
 //   - The append added no bytes (grew is false). For such an append, the answering node sends an ETag only if there is
-//     an Info. It cannot rely on r.Next, because the result may come from a leader of release 0.2, which omits the Info
-//     even if r.Next has another incarnation.
+//     an Info. The node cannot rely on r.Next, because the result may come from a leader of release 0.2, which omits
+//     the Info even if the incarnation in r.Next is not the current one.
 func (s *state) versioned(r Result, grew bool) Result {
 	if !grew || s.history != nil && r.Next.Incarnation != s.present() {
 		r.Info = s.infoPointer()

@@ -12,7 +12,7 @@ import (
 const DefaultContentType = "application/octet-stream"
 
 // create creates a stream, or succeeds if one exists with the same configuration (PROTOCOL.md 5.1). A fork starts as
-// pending. It becomes visible once its source, which may be in another group, has granted the reference.
+// pending. It becomes visible after its source, which may be in another group, has recorded a reference (see fork.go).
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
 	if taken && s.expiredAt != 0 {
@@ -115,8 +115,8 @@ func sameConfiguration(s *state, c *Command) bool {
 }
 
 // sameType reports whether an OpCreate asks for the content type that the existing stream s has. A command may omit the
-// content type. If it creates a fork, it then matches any type, because a fork inherits the type of its source.
-// Otherwise it asks for DefaultContentType.
+// content type, which means DefaultContentType. The exception is a command that creates a fork: without a content type
+// it matches any type, because a fork inherits the type of its source.
 func sameType(s *state, c *Command) bool {
 	switch {
 	case c.ContentType != "":

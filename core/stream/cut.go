@@ -29,9 +29,9 @@ type Base struct {
 	// Committed is true if the group's state and the previous checkpoint are known to agree on where stream bytes are
 	// stored.
 	//
-	// They can disagree for a while. While a leader writes a checkpoint, it also writes unflushed bytes to cold
-	// objects. The checkpoint has their locations at once, but the state gets them only from a later OpFlush. If
-	// another leader wrote the checkpoint, it is unknown whether that OpFlush was committed.
+	// The two can disagree for a while. A leader that writes a checkpoint also writes unflushed bytes to cold objects.
+	// The checkpoint records the locations of these bytes at once, but the state learns them only from a later OpFlush.
+	// If an earlier leader wrote the checkpoint, this leader does not know whether that OpFlush was committed.
 	//
 	// If Committed is false, the next checkpoint also includes the streams that were flushed after Index, because their
 	// locations may differ.
@@ -65,9 +65,9 @@ func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 // At sets the log index of the last command that the machine's state includes. Call it after reading a portable Raft
 // snapshot, which stores no log indexes. At does nothing if the machine already has a log index.
 //
-// Such a machine still does not know at which log index each stream last changed. So it cannot tell which streams have
-// changed since a checkpoint from before the given index. If the previous checkpoint is that old, the next one includes
-// all streams (see Cut.Full).
+// A machine that was read from a portable snapshot does not know at which log index each stream last changed. So if the
+// previous checkpoint is older than the given index, the machine cannot tell which streams have changed since, and the
+// next checkpoint includes all streams (see Cut.Full).
 func (m *Machine) At(index uint64) {
 	if m.clock == 0 {
 		m.clock, m.streams.stampFloor = index, index
@@ -140,8 +140,8 @@ func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 // Garbage returns the numbers of the cold objects that no stream references any more, and that await deletion.
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
-// Claim returns the slots that the group owns, if a split has changed or assigned them. It returns nil if the group was
-// never the parent or the child of a split, and so still has its initial slots.
+// Claim returns the slots that the group owns, if the group has been the parent or the child of a split. Otherwise it
+// returns nil, and the group still has its initial slots.
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil

@@ -12,8 +12,8 @@ type Dated struct {
 }
 
 // maxDates is the most Dated values that a stream keeps. Retention by age uses these values to tell how old the
-// stream's bytes are. At the limit, the oldest Dated is dropped. Its bytes then get the time of the next one, so they
-// count as younger than they are, and are trimmed later.
+// stream's bytes are. At the limit, the oldest Dated is dropped. The bytes that it covered then fall under the next
+// Dated, so they count as younger than they are, and their trim is delayed.
 const maxDates = 32
 
 // date applies OpDate: it records the stream's current tail and the time, for retention by age. It does nothing if the

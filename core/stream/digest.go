@@ -40,8 +40,8 @@ func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 	return h.digest(d.From)
 }
 
-// initialState is SHA-256's initial hash value (FIPS 180-4, 5.3.3). A hash keeps this value until it has a whole block
-// of input.
+// initialState is SHA-256's initial hash value (FIPS 180-4, 5.3.3). The running hash stays at this value until the
+// first 64-byte block of input is complete.
 const initialState = "\x6a\x09\xe6\x67\xbb\x67\xae\x85\x3c\x6e\xf3\x72\xa5\x4f\xf5\x3a" +
 	"\x51\x0e\x52\x7f\x9b\x05\x68\x8c\x1f\x83\xd9\xab\x5b\xe0\xcd\x19"
 
@@ -131,9 +131,8 @@ type Hashed struct{ before, after *Digest }
 // HashAhead computes the stream digests that will result from the large commands of a log entry, so that Apply need not
 // hash their data. The result maps a command's index in the entry to its digests. It is nil if no command is large.
 //
-// digestOf must return a stream's current digest, or nil. That digest may be out of date when the large command is
-// applied, because a preceding command has changed the stream. Apply then ignores the precomputed result, and hashes
-// the data itself.
+// digestOf must return a stream's current digest, or nil. An earlier command may change that digest before the large
+// command is applied. Apply then ignores the precomputed result, and hashes the data itself.
 func HashAhead(entry []byte, digestOf func(Name) *Digest) (ahead map[int]*Hashed) {
 	if len(entry) < hashAheadBytes {
 		return nil

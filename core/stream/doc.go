@@ -7,7 +7,7 @@
 // random values.
 //
 // Invariants:
-//   - a stream's own bytes are [Base, Tail); a fork reads the bytes before Base
+//   - a stream's own bytes are [Info.Base, Info.Tail); a fork reads earlier bytes
 //     from its source, or from a private copy if the source is in another bucket;
 //   - a stream's flushed ranges are adjacent and in order; the next flush starts
 //     at the end of the last one, and the ring holds all bytes from there to the tail;
@@ -17,7 +17,8 @@
 //   - the number of a JSON message never changes, and numbers have no gaps;
 //   - a stream's digest covers its bytes up to the tail.
 //
-// The entries of idle streams may be kept in an Index on disk. That does not affect any result.
+// The entries of idle streams may be kept in an Index on disk. Commands and reads have the same results as if all
+// entries were in memory.
 //
 // The package does not know time, randomness, Raft, files, HTTP or object stores. It runs no background work: its only
 // goroutine helps with a split, and ends before Apply returns. A Machine is not safe for concurrent use: its owner

@@ -55,7 +55,7 @@ const (
 	ForGrace                      // the stream has expired, and is in its grace period
 )
 
-// EachRetained calls visit for each stream that still stores bytes although they were deleted, trimmed or have expired.
+// EachRetained calls visit for each stream that still stores deleted, trimmed or expired bytes.
 // It passes the stream's name, and the reason why the bytes are kept.
 func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	s.streams.eachRetained(func(st *state) bool {

@@ -100,7 +100,7 @@ const incarnationGap = 1 << 28
 // IncarnationFloor returns the number above which a restored cluster allocates incarnations. highestUsed is the highest
 // incarnation that any earlier cluster is known to have allocated.
 //
-// The floor includes a random distance, because two clusters may be restored from copies of the same data. They have
+// A random amount is added to the floor, because two clusters may be restored from copies of the same data. Both have
 // the same highestUsed, and would otherwise allocate the same incarnations to different streams.
 func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	floor := (highestUsed/MaxGroups + 1 + incarnationGap + random%incarnationGap) * MaxGroups
@@ -118,8 +118,8 @@ const AllOffsets = math.MaxUint64
 // take their positions, but must not get their offsets, which clients may still hold.
 //
 // An offset consists of a position and an incarnation. So Renew gives each stream a new incarnation, which is used only
-// in the offsets of bytes that are appended from now on. Offsets up to the stream's tail stay valid, except
-// as unsureFrom says.
+// in the offsets of bytes that are appended from now on. Offsets up to the stream's tail stay valid, except in
+// the streams that unsureFrom lists (see below).
 //
 // The new incarnations, and those of streams that are created later, are above floor. No earlier cluster has used such
 // an incarnation (see IncarnationFloor).
@@ -155,7 +155,7 @@ type deadlines struct {
 	lazyQueue[deadline]
 	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines
 	newest int64 // latest time at which a stream was found expired
-	grace  int64 // the maximum grace period that the entries were computed with
+	grace  int64 // the highest maximum grace period with which a time in the heap may have been computed
 }
 
 type deadline struct {

@@ -19,14 +19,14 @@ type Fetch struct {
 	names []Name
 	found []*state
 	due   *dueScan
-	all   bool // first verify the whole index: a split reads all of it, and cannot be undone if it hits damage
+	all   bool // verify the whole index first. Set for a split, which reads every row and cannot roll back on damage
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
 // those of its internal streams. It returns nil if they are all cached.
 func (m *Machine) Fetch(name Name) *Fetch { return m.fetch(nil, name) }
 
-// FetchEntry is Fetch for the commands of a log entry.
+// FetchEntry is like Machine.Fetch, but for all streams that the commands of a log entry need.
 func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 	if m.streams.disk == nil {
 		return nil
@@ -41,7 +41,9 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f.all = true
 		}
 		if c.Op == OpBucket && c.Gate == GateShut {
-			m.bucketHasStreams(c.Bucket, c.Now) // called only so that Err reports index damage before Apply, while it can still be repaired from a checkpoint
+			// Do the command's index reads now, and ignore the answer. Machine.Err then reports any damage before
+			// Apply, while the index can still be repaired from a checkpoint.
+			m.bucketHasStreams(c.Bucket, c.Now)
 		}
 		if c.Flush != nil {
 			for i := range c.Flush.Ranges {
@@ -144,8 +146,7 @@ func (m *Machine) Admit(f *Fetch) bool {
 // their expiry times, and scanned holds the key ranges that it has already searched.
 //
 // These ranges need no second search, because their streams were loaded into the cache, where Machine.Due tracks their
-// deadlines. That holds only until the next spill, which may drop the streams from the cache. The search then starts
-// over.
+// deadlines. A spill may drop those streams from the cache again, so the search starts over after each spill.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan

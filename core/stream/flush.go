@@ -17,8 +17,8 @@ import (
 // In two cases flush rejects all ranges, because the object may no longer exist:
 //   - An earlier flush had the same or a higher object number, for example because this command is a repeat. The object
 //     may have become garbage and been deleted meanwhile.
-//   - The object got its number in an earlier Raft term than that of the command's log entry. A leader treats unknown
-//     objects of earlier terms as orphans, and so may have deleted this one.
+//   - The Raft term in the object's number is earlier than the term of the command's log entry. A leader deletes as
+//     orphans the objects of earlier terms that the state does not know, and may have deleted this one.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -47,7 +47,9 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	if r.From != s.flushed() {
 		return m.replaceRanges(s, object, r)
 	}
-	s = m.unshared(s) // no need to mark it as changed: either the last checkpoint has this range, or a later append has marked it
+	// A flush need not mark s as changed. Either the last checkpoint already has these bytes, or they were appended
+	// after that checkpoint, and the append has marked s.
+	s = m.unshared(s)
 	s.flushStamp, m.streams.flushStamp = m.clock, m.clock
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})
 	if m.local.dropFlushed {
@@ -91,7 +93,7 @@ type Flushed struct {
 	Name    Name
 	ID      uint64
 	From    uint64   // start of the first extent
-	Places  []Extent // adjacent
+	Places  []Extent // in stream order, without gaps
 	Created int64    // Unix milliseconds
 	Touched int64    // approximate time of the last use by a client
 }
@@ -120,7 +122,7 @@ func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 type Live struct {
 	Ranges int
 	Bytes  int64 // in the ranges
-	Names  int64 // sum over the ranges of the length of the stream's name
+	Names  int64 // total length of the ranges' stream names, one name per range
 }
 
 // EachObject calls visit for each cold object that holds live data of this group's streams.
@@ -172,14 +174,14 @@ func (f *Flushed) describe(s *state) *Flushed {
 // After a split, the child's streams have bytes in objects that other groups created. The child refers to such an
 // object by its original number, with the id of the creating group added in the highest bits. So the same object has
 // different numbers in different groups. To interpret an object number in a state, a read plan or a table, one must
-// know which group wrote it there.
+// know which group produced that state, plan or table.
 
 // ObjectTermShift is the bit position of the Raft term in a cold object's number.
 const ObjectTermShift = 32
 
 const (
 	foreign    = 1 << 63 // set for an object of another group
-	ownerShift = 51      // bit position of the creating group's id. It leaves 19 bits for the term, so a group cannot split from term 2^19 on
+	ownerShift = 51      // bit position of the creator's id; leaves 19 bits for the term, so splits need terms below 2^19
 )
 
 // ObjectOwner takes the number by which the given group refers to a cold object. It returns the group that created the
@@ -202,8 +204,8 @@ func ObjectIn(group, owner uint32, number uint64) uint64 {
 }
 
 // translate converts an object number: it takes the number by which fromGroup refers to a cold object, and returns the
-// number by which toGroup refers to the same object. The group that wrote the object uses the plain number. Every other
-// group adds the id of that group in the highest bits (see ObjectIn).
+// number by which toGroup refers to the same object. The group that created the object uses the plain number. Every
+// other group adds the creator's id in the highest bits (see ObjectIn).
 func translate(fromGroup, toGroup uint32, object uint64) uint64 {
 	owner, number := ObjectOwner(fromGroup, object)
 	return ObjectIn(toGroup, owner, number)

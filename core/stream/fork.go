@@ -121,10 +121,10 @@ func (f *Fork) clone() *Fork {
 	return &c
 }
 
-// DetachForks runs during a restore. It rescues forks whose inherited bytes are missing from the restored state.
-// Without it, Reconcile would drop these forks. If such a fork has bytes of its own, DetachForks turns it into an
-// ordinary stream that starts at its first own byte. The offsets of those bytes stay valid. DetachForks returns the
-// names of the rescued streams, except soft-deleted ones.
+// DetachForks runs during a restore. It rescues forks whose inherited bytes are missing from the restored state, and
+// which Reconcile would therefore drop. If such a fork has bytes of its own, it becomes an ordinary stream that starts
+// with those bytes, and their offsets stay valid. DetachForks returns the names of the rescued streams, except
+// soft-deleted ones.
 //
 // Call it before Reconcile, with the same groups.
 func DetachForks(groups []*Machine, place func(Name) int) []Name {

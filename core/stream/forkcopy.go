@@ -7,8 +7,8 @@ import (
 
 // A fork must not keep a stream of another bucket alive. So from feature version 2, a fork whose source is in another
 // bucket gets a private copy of its inherited bytes. The copy is an internal stream in the fork's bucket and group,
-// with the same positions as the source. Once the fork has switched to the copy, reads use the copy as they would use a
-// soft-deleted source. Two commands, OpCopy and OpDetach, do the work:
+// in which each byte has the position that it has in the source. Once the fork has switched to the copy, reads treat
+// the copy like a soft-deleted source. Two commands, OpCopy and OpDetach, do the work:
 //
 //	OpCopy    appends the next bytes of the source to the copy; proposed until the copy is complete
 //	OpDetach  makes the copy the fork's source, releases the old source, and completes the fork if it is pending
@@ -158,9 +158,9 @@ func (m *Machine) adoptCopy(s, dst *state) {
 // adoptCopies finds the forks that still read from a source in another bucket, although their private copy of the
 // inherited bytes is complete. It switches each of them over to its copy.
 //
-// Call it on a state that was rebuilt from checkpoints, where such a fork's source may be missing. Groups write their
-// checkpoints at different times. The fork's group may have written its checkpoint before the fork switched, and the
-// source's group after the source was removed.
+// Call it on a state that was rebuilt from checkpoints. Such a fork's source may be missing there, because groups write
+// their checkpoints at different times. The checkpoint with the fork may be from before the switch, while the
+// checkpoint of the source's group is from after the source was removed.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())
@@ -254,8 +254,8 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 // streams, and ForeignForks finds the forks that still read them. Neither modifies the machine.
 
 // Leftovers returns at most limit streams of a bucket that still exist, but that clients can no longer see. These are
-// expired streams and soft-deleted streams. Of the soft-deleted streams it returns only the first. One is enough to
-// tell the caller that forks still read from the bucket.
+// expired streams and soft-deleted streams. The result has at most one soft-deleted stream, which is enough to tell
+// the caller that forks still read from the bucket.
 func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) {
 	pinned := false
 	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {

@@ -29,7 +29,7 @@ func (m *Machine) importProducer(c *Command) Result {
 	s = m.mutable(s)
 	s.ensureWriters(c)
 	known := s.producers.find(c.Producer.ID)
-	if known != nil && (c.Close || c.Now < known.used) { // remove it first, because accept cannot lower its time of last use
+	if known != nil && (c.Close || c.Now < known.used) { // evicted, or its time of last use goes back, which accept cannot record
 		s.producers, known = s.producers.without(known.id), nil
 	}
 	if !c.Close {

@@ -46,8 +46,8 @@ type Tables interface {
 
 // Table is an immutable sorted map. Its methods may be called concurrently.
 //
-// A table is reference-counted, and exists until its last reference is released. Some holders never release theirs (see
-// Child). So a table may also be deleted once Go's garbage collector has freed the Table value.
+// A table is reference-counted, and exists until its last reference is released. Some references, such as a Child's,
+// are never released. So a table may also be deleted once Go's garbage collector has freed the Table value.
 type Table interface {
 	// Retain adds a reference. The caller must already hold one.
 	Retain()
@@ -81,7 +81,7 @@ type Cursor interface {
 // time, and then the stream's name. The time is 0 for keyFragmented and keyRetained. The value is the byte 1 if the
 // stream has the property. An empty value is a tombstone, which cancels the same key in older tables.
 const (
-	keyDeadline   = 'd' // by the time at which the stream expires, or its uncapped grace period ends
+	keyDeadline   = 'd' // by expiry time; once expired, by the end of the grace period, ignoring the configured maximum
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
 	keyExpired    = 'l' // by the time at which the stream was found expired
 	keyEntry      = 'n'
@@ -261,7 +261,7 @@ func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (
 		return nil, indexError(in.Fail(fmt.Errorf("entry of %q: %w", name, ErrCodec)))
 	}
 	if s.absent {
-		s.name = nameOf(entryKey(name)) // copy the name, which may alias a log entry
+		s.name = nameOf(entryKey(name)) // copy the name: it may point into a log entry, which s would keep in memory
 	}
 	if in.group != l.group {
 		for i := range s.cold {

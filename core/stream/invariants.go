@@ -19,11 +19,11 @@ type observation struct {
 	entries int  // in the cache
 	indexed bool // some streams may be in the index only
 
-	counted bool // whether the next field is set; false if the machine exceeds maxRecounted
+	counted bool // whether rest was computed; false if the machine is too large (see maxRecounted)
 	rest    remainder
 }
 
-// progress holds the values of a stream that never decrease. It is zero if the cache lacks the stream.
+// progress holds those values of a stream that must never decrease. All are zero if the stream is not cached.
 type progress struct {
 	id, tail, records, first, flushed uint64
 	closed, deleted                   bool
@@ -97,7 +97,7 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 		return
 	}
 	m.checkCache()
-	if m.child != nil && m.child != before.child { // after a split, parent and child together must have the former totals
+	if m.child != nil && m.child != before.child { // a split: parent and child must add up to the parent's earlier totals
 		child := m.child.live.Load()
 		child.checkCache()
 		after.rest.add(child)

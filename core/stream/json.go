@@ -39,8 +39,8 @@ func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	return c.dst, nil
 }
 
-// CutJSON returns the length of the longest prefix of the given bytes that ends at a message boundary, or 0 if there is
-// none.
+// CutJSON takes JSON in stored form, and returns its length up to the end of the last complete message. The result is 0
+// if no message ends in it.
 func CutJSON(stored []byte) int { return bytes.LastIndexByte(stored, '\n') + 1 }
 
 // AppendMessageEnds appends to dst the stream position at which each message in the given bytes ends. The argument at
@@ -79,7 +79,7 @@ func SkipJSON(stored []byte, n uint64) (length int, found uint64) {
 }
 
 // compactor validates a JSON text (RFC 8259) and copies its messages without the white space between tokens, in one
-// pass. Its parsing methods return false at the first invalid byte, and leave its index in c.at.
+// pass. Its parsing methods return false at the first invalid byte, and leave c.at pointing to that byte.
 type compactor struct {
 	src    []byte
 	at     int // next byte to read

@@ -18,13 +18,13 @@ type local struct {
 	media       mediaTypes
 	lastTicket  uint64
 	scanned     scanned
-	unspilled   int  // entries that the last spillBatch left in the cache
+	unspilled   int  // size of the cache, in entries, after spillBatch last spilled
 	dropFlushed bool // evict bytes from memory as soon as they are flushed
 	hasher      *hasher
 }
 
-// dirtyStream is a queue entry for a stream with unflushed bytes. The ticket is a serial number that the stream also
-// stores. The entry is obsolete once the two differ.
+// dirtyStream is an entry of the flush queue: a stream with unflushed bytes. ticket is the entry's serial number, which
+// the stream also stores, in state.ticket. The entry is obsolete once the stream's ticket differs from the entry's.
 type dirtyStream struct {
 	name   Name
 	ticket uint64
@@ -50,7 +50,7 @@ const maxMedia = 256
 // mediaTypes interns content types, so that streams of the same type share one value.
 type mediaTypes struct{ known map[string]*media }
 
-// of returns the interned media for a content type. If t is nil, it returns a new one.
+// of returns the interned media for a content type. If t is nil, it returns a new media without interning it.
 func (t *mediaTypes) of(contentType string) *media {
 	if t == nil {
 		return &media{strings.Clone(contentType), IsJSON(contentType)}
@@ -148,7 +148,7 @@ func (s *state) cachedRanges() (n int) {
 	return n
 }
 
-// rebuild recomputes all local state from the replicated state.
+// rebuild discards the totals and queues in l, and recomputes them from the machine's replicated state.
 func (l *local) rebuild(m *Machine) {
 	*l = local{media: l.media}
 	m.recount()

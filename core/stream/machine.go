@@ -10,18 +10,18 @@ import (
 
 // Machine is the state of one group. See the package comment for its rules.
 type Machine struct {
-	// generation is the copy-on-write counter. It increases whenever the stream states are shared, for example with a
-	// Raft snapshot. A state with an older generation must be copied before it is changed.
+	// generation is the copy-on-write counter. It increases whenever the machine shares its stream entries, for example
+	// with a Raft snapshot. An entry whose generation is below this one must be copied before it is changed.
 	generation uint32
 
 	share      slot.Share   // the slots whose streams and metadata entries the group has
 	movedSlots []MovedSlots // slots that splits have moved away; append only, because Raft snapshots share the slice
-	child      *Child       // initial state of the latest split's child group, until that group has it on disk
+	child      *Child       // initial state of the latest split's child; kept until the child has stored it on disk
 
 	streams    streamSet
-	pending    sortedMap[Name, struct{}] // forks that wait for their source
+	pending    sortedMap[Name, struct{}] // names of the pending forks
 	lastStream uint64                    // the newest incarnation
-	removed    int64                     // the latest creation time of a removed stream with a derived identity; 0 below IdentityLevel
+	removed    int64                     // latest creation time of a removed stream (see retireIdentity); 0 below IdentityLevel
 
 	outbox     sortedMap[uint64, *Fork] // references of removed forks, to be released in their sources' groups
 	lastOutbox uint64
@@ -29,7 +29,7 @@ type Machine struct {
 	objects    sortedMap[uint64, object]
 	garbage    []uint64 // unreferenced objects, until OpSweep; not changed in place, because Raft snapshots share the slice
 	lastObject uint64
-	shared     []sharedObjects // objects that child groups still reference; shared with snapshots
+	shared     []sharedObjects // cold objects that child groups still reference; Raft snapshots share the slice
 	parent     uint32          // the parent group, or this group if no split created it
 
 	metadata    sortedMap[string, metadataEntry]
@@ -53,8 +53,8 @@ type object struct {
 
 	// The following fields can be recomputed from the streams. Compaction of cold objects uses them.
 	bytes int64  // total size of the referenced ranges
-	names int64  // sum over those ranges of the length of the stream's name
-	since uint64 // every stream with a range in it was changed or flushed at this log index or later
+	names int64  // total length of the stream names of those ranges, one name per range
+	since uint64 // a log index: each stream with a range in the object was last changed or flushed then or later
 }
 
 // count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the range's stream, and
@@ -161,11 +161,11 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired is called after the command c was refused with the result r. It handles the case that c was refused
-// because of an expiry that is no longer valid.
+// retryIfUnexpired gives the command c, which was refused with the result r, a second try if its stream was wrongly
+// recorded as expired.
 //
-// It first records whether the command's stream is expired at the command's time. If the clock has been set back, this
-// can undo an earlier expiry. In that case it applies c again, and returns the new result. Otherwise it returns r.
+// It first records whether the stream is expired at c.Now. If the clock has been set back, that can undo an earlier
+// expiry. retryIfUnexpired then applies c again, and returns the new result. Otherwise it returns r.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {

@@ -13,8 +13,8 @@ const dueAgain = 1000
 // it expires, and when its grace period ends. It also needs one if the clock was set back after it expired, because
 // that may undo the expiry.
 //
-// grace is the upper limit on a stream's grace period, in milliseconds. next is the time at which the next stream may
-// become due, so Due should be called again then. It is 0 if no stream has a deadline.
+// grace is the upper limit on a stream's grace period, in milliseconds. next is the time at which to call Due again,
+// because another stream may be due then. next is 0 if no stream has a deadline.
 //
 // Due sees only cached streams. If the machine has an index, first load the due streams with FetchDue and Admit.
 func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {

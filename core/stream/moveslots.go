@@ -14,10 +14,10 @@ import (
 // stream names, and changes only the streams that move.
 type slotMove struct {
 	from, to *Machine
-	ranges   map[uint64]object // for each cold object, the live data that moved
+	ranges   map[uint64]object // by cold object: the totals of its flushed ranges that moved to the child
 	tickets  ticketSet         // of the moved streams that have unflushed bytes
 
-	dirty, cached, watched int // number of valid entries that moved in the flush, eviction and deadline queues
+	dirty, cached, watched int // valid entries of the moved streams in the flush, eviction and deadline queues
 }
 
 // ticketSet is a set of tickets, stored as a bitmap. A ticket is the serial number of an entry in the flush queue
@@ -79,8 +79,8 @@ func (m *Machine) moveSlots(child *Machine) {
 
 // streams moves to the child the streams that are in the child's slots.
 //
-// Only cached entries really move. The index is not rewritten: both groups keep all its tables, and each group ignores
-// the streams of the other. But the index is read once, to update the totals of both groups.
+// Only the entries in the cache are handed over. The index is not rewritten: both groups keep all index tables, and
+// each ignores the other's streams in them. The index is still read once, to update the totals of both groups.
 func (p *slotMove) streams() {
 	from, to := &p.from.streams, &p.to.streams
 	from.Scan(func(name Name, s *state) bool {
@@ -109,7 +109,7 @@ func (p *slotMove) streams() {
 	to.excess = to.countExcess()
 	to.setDisk(from.disk.narrow(p.to.Group(), p.to.share))
 	from.setDisk(from.disk.narrow(p.from.Group(), p.from.share))
-	from.stampFloor, to.stampFloor = p.from.clock, p.from.clock // earlier checkpoints cover other slots, so the next ones must be full
+	from.stampFloor, to.stampFloor = p.from.clock, p.from.clock // both groups' slots have changed, so their next checkpoints must be full
 }
 
 func (p *slotMove) moves(name Name) bool { return p.to.share.HasKey(name.Affinity()) }
@@ -143,9 +143,8 @@ func (p *slotMove) move(s *state) *state {
 // queued is called for each cached stream that moves to the child group. It transfers the stream's memory use and its
 // number of unflushed bytes from the parent's totals to the child's.
 //
-// It also counts the stream's valid entries in the flush, eviction and deadline queues. These queues hold obsolete
-// entries too, which move along with the valid ones. slotMove.sweep needs to know how many of those the child got. It
-// computes that as the length of the child's queue minus the valid entries counted here.
+// It also counts the stream's valid entries in the flush, eviction and deadline queues. Obsolete entries move to the
+// child's queues too. slotMove.sweep computes their number as a queue's length minus the valid entries counted here.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -182,7 +181,7 @@ func (p *slotMove) moveCold(s *state) *state {
 	}
 	switch s.generation {
 	case p.to.generation:
-	case 0: // still mirrors the index, because the child converts the numbers in the same way when it reads the index
+	case 0: // s equals its index row. So will the copy, since the child also translates object numbers when reading rows
 		s = s.clone(0)
 	default:
 		s = s.clone(p.to.generation)

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// DefaultBucket is the built-in bucket, which serves /v1/stream/. Its name is shorter than any that a client may give a
-// bucket, so it cannot collide with one.
+// DefaultBucket is the built-in bucket, which serves /v1/stream/. Clients must give their buckets longer names, so
+// none of those can collide with this one.
 const DefaultBucket = "v1"
 
 // MaxNameBytes bounds a stream's name, bucket included.

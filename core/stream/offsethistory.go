@@ -3,7 +3,7 @@ package stream
 // OffsetHistory says which incarnation a stream's offsets carry at which positions. Most streams have no history, and
 // all their offsets carry the stream's ID. A history has two uses:
 //   - In a fork, the inherited bytes keep the offsets that they have in the source.
-//   - After a restore, new bytes get other offsets than the lost bytes at the same positions had.
+//   - After a restore, new bytes may take the positions of lost bytes, but must not get their offsets.
 //
 // It is an immutable linked list, with the highest positions first. Each element assigns its Incarnation to the
 // positions in (Before.To, To], or in [0, To] if Before is nil. Positions above the first element's To carry the
@@ -114,7 +114,7 @@ func (s *state) renew(position, incarnation uint64) {
 	} else {
 		before = &OffsetHistory{To: position, Incarnation: s.id, Before: before}
 	}
-	if before.Before != nil && before.Before.To == position { // the new range would be empty: the stream has not grown
+	if before.Before != nil && before.Before.To == position { // drop an empty range: the previous element ends at position
 		before = before.Before
 	}
 	s.history = &OffsetHistory{To: MaxOffset, Incarnation: incarnation, Before: before}

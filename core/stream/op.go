@@ -113,7 +113,7 @@ const (
 )
 
 const (
-	noQuota     quotaRule = iota + 1 // bucket limits are not checked (for a subscription, that happens before its OpMetadata is proposed)
+	noQuota     quotaRule = iota + 1 // no check of bucket limits; a subscription is checked before its OpMetadata
 	byteQuota                        // may add bytes to a bucket
 	streamQuota                      // may add a stream, and bytes
 )
@@ -124,7 +124,7 @@ const (
 )
 
 const (
-	sendOnce   resendRule = iota + 1 // not resent after an unknown outcome, unless it has a producer, which reveals a duplicate
+	sendOnce   resendRule = iota + 1 // after an unknown outcome, resent only if a producer lets the stream deduplicate it
 	resendable                       // applying it twice is harmless
 )
 

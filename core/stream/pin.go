@@ -61,7 +61,7 @@ func (m *Machine) Pinned() []uint64 { return slices.Collect(maps.Keys(m.local.pi
 func (m *Machine) Unpin(id uint64) {
 	h := m.local.pins[id]
 	if h == nil {
-		return // it was pinned in a machine that this one has replaced
+		return // id is 0 (an unset copyID), or was pinned in an earlier machine that m has replaced
 	}
 	if h.readers--; h.readers > 0 {
 		return

@@ -77,7 +77,7 @@ func appendSpan(dst []byte, s *Span) []byte {
 }
 
 // DecodePlan decodes buf, which must hold exactly one plan. The spans alias buf, which must not be modified afterwards.
-// The Info is copied, because live readers keep it for a long time, which would keep buf in memory.
+// The Info is copied: live readers hold it for a long time, and must not keep all of buf in memory.
 func DecodePlan(buf []byte) (p Plan, err error) {
 	d := Decoder{buf: buf}
 	if d.byte() != planVersion {

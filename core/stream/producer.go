@@ -13,8 +13,8 @@ type producer struct {
 	id    string
 	epoch uint64
 	seq   uint64
-	next  uint64 // tail after its last accepted append
-	used  int64  // Unix milliseconds of the last append that was accepted or repeated; never goes back
+	next  uint64 // the stream's tail after this producer's last accepted append
+	used  int64  // time of the last accepted or duplicate append, in Unix milliseconds; never decreases
 
 	ranges *recordRanges // nil if the stream does not count records
 }
@@ -62,8 +62,8 @@ func (p *producer) rangesOrNil() *recordRanges {
 	return p.ranges
 }
 
-// with returns a new list that has the range newest in front of the ranges of a. If a is full, its oldest range is left
-// out. The result is nil if the stream does not count records.
+// with returns a copy of the list a, with the given range added at the front. If the list is full, its oldest range is
+// left out. The result is nil if the stream does not count records.
 func (a *recordRanges) with(newest Records) *recordRanges {
 	if !newest.Counted {
 		return nil
@@ -87,8 +87,9 @@ func (a *recordRanges) at(distance uint64) Records {
 	return a[distance]
 }
 
-// tuple returns the producer's id, and its last accepted epoch and sequence number. The result is safe to keep. Unlike
-// the id in a decoded command, its id does not point into a Raft log entry, which it would keep in memory.
+// tuple returns the producer's id, and its last accepted epoch and sequence number. The result is safe to keep, because
+// p.id is a separate copy. The id in a decoded command points into a Raft log entry, so keeping that id would keep the
+// whole log entry in memory.
 func (p *producer) tuple() Producer { return Producer{ID: p.id, Epoch: p.epoch, Seq: p.seq} }
 
 // idleLonger orders producers by the time of their last append, then by id, so that every replica evicts the same one.

@@ -141,7 +141,7 @@ type producerTree struct {
 	bytes int             // estimated memory of all the producers
 }
 
-// producersByUse is a btree.BTreeG without its methods, for the same reason as sortedMap.
+// producersByUse is a btree.BTreeG without its methods, to save compile time (see sortedMap).
 type producersByUse btree.BTreeG[*producer]
 
 func byUse(c *producerTree) *btree.BTreeG[*producer] { return (*btree.BTreeG[*producer])(c.byUse) }

@@ -44,7 +44,7 @@ func (r *Rebuild) Machine(sizeOf func(object uint64) int64) *Machine {
 }
 
 // countObjects rebuilds the list of referenced cold objects from the streams' flushed ranges. It then recomputes the
-// machine's local state.
+// totals and work queues that the machine derives from its replicated state (see the type local).
 func (m *Machine) countObjects(size func(object uint64) int64) {
 	tree(&m.objects).Clear()
 	m.streams.Scan(func(_ Name, s *state) bool {

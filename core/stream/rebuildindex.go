@@ -94,7 +94,7 @@ func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	}
 	m.streams.setDisk(r.disk)
 	m.streams.stampFloor, m.local.scanned = m.clock, scanned{}
-	for _, id := range tree(&m.objects).Keys() { // the checkpoint's entries do not record when they last changed
+	for _, id := range tree(&m.objects).Keys() { // reset object.since: entries from a checkpoint lack their stamps
 		o, _ := tree(&m.objects).Get(id)
 		o.since = 0
 		tree(&m.objects).Set(id, o)

@@ -25,7 +25,7 @@ type Lost struct {
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
 	r := &reconciliation{groups: groups, place: groupOf}
 	for _, m := range groups {
-		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client has seen them
+		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client has seen a pending fork
 		m.adoptCopies()
 		m.updateRetained(func(s *state) bool { return len(s.refs()) > 0 }, func(s *state) { s.editExtra().refs = nil })
 	}
@@ -57,7 +57,7 @@ func (r *reconciliation) source(fork *state) *state {
 	return nil
 }
 
-// dropForks removes the forks whose source is not there, and reports whether there were any.
+// dropForks removes each fork whose source is missing or lacks the inherited bytes. It reports whether it removed any.
 func (r *reconciliation) dropForks(lost *Lost) bool {
 	before := len(lost.Forks)
 	for _, m := range r.groups {
@@ -99,7 +99,8 @@ func (r *reconciliation) addReferences() {
 			}
 			return true
 		})
-		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err()) // m would miss the error if a spill has replaced the damaged table
+		// Record a read error in m too: after a spill, m may no longer have the damaged table.
+		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err())
 		frozen.Release()
 	}
 	flush()

@@ -10,12 +10,12 @@ import (
 type Result struct {
 	Err       error
 	Created   bool // OpCreate: the stream is new, and did not exist already
-	Duplicate bool // OpAppend: the producer had sent this before
+	Duplicate bool // OpAppend: the stream had already accepted this append from the producer
 	Next      Offset
 	Closed    bool
 	Records   Records  // OpAppend, if records are counted: the appended range; after a refusal, an empty range at the tail
 	Producer  Producer // the producer's current epoch and highest accepted sequence number
-	Info      *Info    // the stream, for OpCreate, OpActivate and a few other results; the source for OpRetain
+	Info      *Info    // set by OpCreate, OpActivate and a few others; for OpRetain, it describes the fork's source
 	Parts     []Result // OpTransaction: the result of each append
 	Pending   *Fork    // OpCreate: the fork is pending, and the caller must complete it (see fork.go)
 }
@@ -29,7 +29,7 @@ type Event struct {
 	To     uint64
 	Data   []byte // the bytes [From, To), or nil if readers must read them from the stream
 	Closed bool   // the stream is closed and To is its final offset
-	Gone   bool   // the stream was deleted or has expired; sent again if its name is reused later
+	Gone   bool   // the stream was deleted or has expired; sent again if a new stream replaces the expired one
 
 	Attributes bool // only the attributes have changed, which does not concern readers
 }
@@ -39,7 +39,7 @@ type Info struct {
 	Name        Name
 	ID          uint64 // incarnation, unique in the cluster; a later stream of the same name has a higher one
 	ContentType string
-	JSON        bool // ContentType is application/json: data is framed messages
+	JSON        bool // ContentType is application/json, so the data is messages in stored form (see FrameJSON)
 	Base        uint64
 	Tail        uint64
 	Closed      bool

@@ -40,14 +40,14 @@ type Salvage struct {
 	// entries that the index has lost.
 	from, to uint64
 
-	frozen  map[Name]bool   // true: commands were skipped. false: the stream was replayed from its creation on
-	assumed map[Name]uint64 // the incarnations of streams that were assumed to be new
-	created map[Name]uint64 // the incarnations of all streams that were created after an unconfirmed assumption
-	refused map[Name]bool   // those of the created streams that refused a command which named a lower incarnation
-	shut    bool            // a bucket was found empty, perhaps only because its streams are lost
+	frozen  map[Name]bool   // true: skip the stream's commands, as an earlier one is lost. false: replayed since creation
+	assumed map[Name]uint64 // the incarnation of each stream whose OpCreate is only guessed to have created it
+	created map[Name]uint64 // the incarnation of each stream that was created while a guess was unconfirmed
+	refused map[Name]bool   // streams in created that refused a command naming a lower incarnation than their own
+	shut    bool            // a creation fence was closed: its bucket looked empty, but may have had lost streams
 
 	confirmed uint64 // incarnations up to this one are known to match the original ones
-	doubted   uint64 // the highest incarnation that was allocated by assumption
+	doubted   uint64 // the value of the incarnation counter after the latest guess
 }
 
 // NewSalvage prepares to replay a log on m. It verifies all index tables of m, and rebuilds the index if one is
@@ -56,16 +56,17 @@ type Salvage struct {
 // m must be one of these:
 //   - A machine that was just read from a Raft snapshot. Pass nil as child.
 //   - The initial state of a split's child group. Pass that Child as child. If a Salvage of the parent has replayed the
-//     split, the child's Salvage takes over what that one knew about lost entries, and f is not used.
+//     split, the new Salvage starts with that Salvage's record of lost entries, and f is not used.
 func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 	if child != nil && child.salvage != nil {
 		return child.salvage.clone(m), nil
 	}
 	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
-	if f != nil && f.Share != m.share { // f has other slots and may lack streams: use its entries, but not its log indexes
+	if f != nil && f.Share != m.share { // f may lack some of m's streams: use its entries, but not From and To
 		f = &Fallback{each: f.each}
 	}
-	original := m.streams.frozen() // not released if there is damage: its intact tables are read until the salvage ends
+	// If there is damage, original is not released, because the Salvage reads the intact tables until it ends.
+	original := m.streams.frozen()
 	d, err := readDamaged(original, true)
 	if d == nil {
 		original.refs.release()
@@ -262,8 +263,8 @@ func (v *Salvage) applied(c *Command, r Result, doubtful bool, before uint64) {
 
 // confirm checks whether the command c proves that the replay has guessed correctly how many incarnations were
 // allocated (see Salvage). c may name a stream together with the incarnation that the stream originally had. If the
-// replay gave the stream that same incarnation, the counter was right up to there, and confirm raises v.confirmed to
-// it.
+// replay gave the stream that same incarnation, the counter was right up to the stream's creation. confirm then raises
+// v.confirmed to that incarnation.
 //
 // If c is an OpFlush, confirm also edits c so that no range is flushed twice. A stream entry that came from the
 // Fallback may be recent enough to include this flush already. confirm removes the ranges of such streams from c.

@@ -73,9 +73,9 @@ const (
 	dividedVersion   = 4
 	leveledVersion   = 5
 	migratedVersion  = 6 // may have offsets in the format of release 0.1, which release 0.2 would print wrongly
-	level2Version    = 7 // refused by release 0.2, which would apply the rules of feature version 1
-	localVersion     = 8 // never leaves its node: see WriteLocal
-	level3Version    = 9 // refused by release 0.3, which would apply the rules of feature version 2
+	level2Version    = 7 // for feature version 2; keeps release 0.2 from loading the state and applying older rules
+	localVersion     = 8 // a local snapshot, which is never sent to another node: see WriteLocal
+	level3Version    = 9 // for feature version 3; keeps release 0.3 from loading the state and applying older rules
 	// maxSnapshotItem bounds the encoding of one item. Stream data is divided into items of about hotItemBytes, but an
 	// append is never divided.
 	maxSnapshotItem = 256 << 20

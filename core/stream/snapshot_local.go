@@ -7,10 +7,10 @@ import (
 	"slices"
 )
 
-// A local snapshot stays on the disk of the replica that takes it. It contains the entries that changed since they were
-// spilled, and refers to the index tables for the others. It also stores the totals, which would otherwise need a scan
-// of all streams. So the time to write or read it is proportional to the number of active streams. Other nodes get the
-// portable form, from WriteTo.
+// A local snapshot stays on the disk of the replica that takes it. It contains the stream entries that changed since
+// they were spilled, and refers to the index tables for the others. It also stores totals over all streams, such as
+// each bucket's usage, so that loading it needs no scan of the streams. The time to write or read it is therefore
+// proportional to the number of active streams. Other nodes get the portable form, from WriteTo.
 
 // WriteLocal writes a local snapshot. The index tables that Snapshot.Tables returns must be kept for as long as the
 // output may be read.
@@ -46,8 +46,8 @@ func IsLocal(header []byte) bool {
 	return len(header) == HeaderBytes && header[len(snapshotMagic)] == localVersion
 }
 
-// totals holds the counts from Machine.local that a local snapshot stores. Recomputing them would need a scan of all
-// streams.
+// totals holds the numbers of expired and internal streams, and each bucket's Overhead, copied from Machine.local. A
+// local snapshot stores them, because recomputing them would need a scan of all streams.
 type totals struct {
 	expired, internal int
 	overheads         overheads
@@ -57,7 +57,7 @@ type totals struct {
 // streams. (The reader of a portable snapshot recomputes the totals from the streams.)
 //
 // Call it after writing the items for bucket usage and for cold objects. Some totals are per bucket or per object. The
-// reader stores them in the structures that those items create, so it needs those items first.
+// reader adds these to the accounts and objects that it has already decoded.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {

@@ -16,7 +16,7 @@ type Spill struct {
 	from  *streamSet
 	group uint32
 
-	idle       []idleEntry // by name
+	idle       []idleEntry // sorted by name
 	written    bool
 	next       *layers
 	made       tableRefs // reference to the new table
@@ -252,7 +252,9 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		t.setDisk(p.next)
 		t.stampFloor = max(t.stampFloor, p.stampFloor)
 	} else if t.disk != nil {
-		t.disk = new(*t.disk) // a new pointer makes Admit reject a FetchDue in progress, which assumes that the dropped entries are cached
+		// A FetchDue in progress assumes that the entries dropped above are still cached. Changing the pointer makes
+		// Admit reject the result of that fetch.
+		t.disk = new(*t.disk)
 	}
 	l.scanned = scanned{}
 	l.cached.sweep(m.isCached)
@@ -315,7 +317,7 @@ func (m *Machine) update(selects func(*state) bool, change func(*state)) {
 		}
 		return m.spillBatch() == nil
 	})
-	if err := before.err(); err != nil { // m would miss the error if a spill has replaced the damaged table
+	if err := before.err(); err != nil { // record the error in m: after a spill, m may no longer have the damaged table
 		m.streams.broken = err
 	}
 }

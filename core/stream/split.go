@@ -45,7 +45,9 @@ type Child struct {
 	state *Snapshot
 	live  atomic.Pointer[Machine]
 
-	salvage *Salvage // set if a Salvage replayed the split: its state at that point, from which the child's replay continues
+	// salvage is set if a Salvage replayed the split. It is a copy of that Salvage from just after the split, and the
+	// replay of the child's log starts from this copy.
+	salvage *Salvage
 }
 
 // Machine returns a machine with the child's initial state. The caller owns that machine, and may change it. The first

@@ -16,7 +16,7 @@ type state struct {
 
 	closed  bool
 	deleted bool // soft-deleted: only forks read it
-	pending bool // a fork that waits for its source
+	pending bool // a pending fork: its creation is not complete
 	counted bool // whether the records field holds the number of JSON messages, including inherited ones
 	absent  bool // a tombstone: there is no stream of this name. Only streamSet has these
 
@@ -38,12 +38,12 @@ type state struct {
 
 	*writers // nil until an append has a producer or a Stream-Seq
 
-	history *OffsetHistory // offsets that carry other incarnations; nil for most streams
+	history *OffsetHistory // positions whose offsets carry an incarnation other than id; nil for most streams
 	fork    *Fork
 	extra   *extraFields // nil for most streams
 
 	// The rest is never replicated.
-	changed    uint64 // log index of the last change, not counting flushes of new bytes
+	changed    uint64 // log index of the last change; a flush does not count, unless it is a compaction
 	flushStamp uint64 // log index of the last flush
 	ticket     uint64 // identifies the stream's entry in local.dirty; 0 if it has none
 }
@@ -183,7 +183,7 @@ type extraFields struct {
 	refs     []string   // the Fork.Ref of each fork that reads this stream
 	before   uint64     // number of records that a fork inherits
 	first    Mark       // the first byte that clients may read
-	start    Mark       // the first byte still stored; earlier than the above while forks read trimmed bytes
+	start    Mark       // the first byte still stored; before first while trimmed bytes are kept for forks
 	snapshot *Published // the current stream snapshot, or nil
 
 	identity   string // empty if the identity is derived from the name and creation time

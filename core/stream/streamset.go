@@ -26,17 +26,17 @@ type streamSet struct {
 
 	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
 	// a change. Stamps let a checkpoint find the streams that have changed since the previous one. If the previous
-	// checkpoint is older than stampFloor, that does not work, and the next one must contain all streams.
+	// checkpoint is older than stampFloor, some changes may be missed, so the next one must contain all streams.
 	changed    uint64 // of the newest change of an entry
 	flushStamp uint64 // of the newest flush
 	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
 
-	excess    Excess   // of the cached entries, except those that the current command is changing
+	excess    Excess   // extra memory of large cached entries, except those that the current command is changing
 	changing  []*state // see beginChange
 	inCommand bool
 
-	applying *local // not nil during Apply
-	broken   error  // why a command was applied in part only
+	applying *local // points to Machine.local during Apply, if there are index tables; otherwise nil
+	broken   error  // the index error that interrupted a command or a bulk change, such as Machine.update
 }
 
 // indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.

@@ -84,7 +84,8 @@ type FlushCandidate struct {
 // maxCandidates bounds the ranges of one flush, and so the size of its command.
 const maxCandidates = 1 << 15
 
-// FlushCandidates picks unflushed ranges with a total of about limit bytes, from the streams that have waited longest.
+// FlushCandidates picks unflushed ranges with a total of about limit bytes, from the streams that have waited longest
+// for a flush.
 func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	var picked []FlushCandidate
 	for _, d := range m.local.dirty.entries {

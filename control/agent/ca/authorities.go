@@ -95,8 +95,8 @@ func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key [
 	return certificate, key, err
 }
 
-// Due reports whether the certificate of a node or of the edges should be replaced. It should once half of its lifetime
-// has passed, or if it cannot be parsed.
+// Due reports whether the certificate of a node or of the edges should be replaced. The result is true if half of the
+// certificate's lifetime has passed, or if the certificate cannot be parsed.
 func Due(certificate []byte, now time.Time) bool {
 	c, err := parse(certificate)
 	return err != nil || now.After(c.NotAfter.Add(-certificateLifetime/2))

@@ -152,7 +152,7 @@ func (d Dir) SetAside(j Journal) error {
 // Undo moves the old contents back and deletes the scratch directory and the Journal file. Call it only in the stages
 // Building and Built.
 func (d Dir) Undo(j Journal) error {
-	if j.Stage == Built { // step back first, so that a half-deleted scratch directory is not installed after a crash
+	if j.Stage == Built { // go back to Building first, so that a crash cannot get a half-deleted scratch directory installed
 		j.Stage = Building
 		if err := d.Save(j); err != nil {
 			return err

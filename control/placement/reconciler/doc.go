@@ -11,11 +11,11 @@
 // configurations that the groups' leaders report as committed. The leader of group 0 also plans the next placement
 // and the next split.
 //
-// A reconciler does not act while another member knows a newer member list or placement. Acting on the outdated version
-// could undo changes that were made for the newer one.
+// A reconciler moves no replica or leadership while another member knows a newer member list or placement than it does.
+// Acting on the outdated version could undo changes that were made for the newer one.
 //
-// The same reports determine this node's readiness, without further requests: the node is not ready if it has long been
-// unable to reach some group's leader, while other members can serve more groups.
+// The members' reports also determine this node's readiness, without further requests: the node is not ready if it has
+// long been unable to reach some group's leader, while other members can serve more groups.
 //
 // The package uses Raft, the network and the stored records only through interfaces.
 package reconciler

@@ -36,8 +36,8 @@ func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List,
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
 	// Record the higher of two versions: the one that all members support, and the one that the cluster has already
-	// switched to (l.Decided). The second matters after a disk rollback, when this directory may record an older
-	// version than the cluster uses.
+	// switched to (l.Decided). l.Decided matters after a disk rollback, when this node's data directory may record an
+	// older version than the cluster uses.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

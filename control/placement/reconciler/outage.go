@@ -108,7 +108,7 @@ func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports ma
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // the last argument allows for a slow round
+	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // maxGap is long enough for a slow round
 	k.outage.observe(k.voting(own), v, now, k.longestOutage()/2)
 	k.outage.worse = k.worse(v, reports)
 	why := k.unserved()

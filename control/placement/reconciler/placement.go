@@ -120,8 +120,8 @@ func (k *Reconciler) reconcileReplicas(ctx context.Context, r records, own []pla
 // the placement's replica sets. Without replica sets, a member normally has every group.
 //
 // The exception is a cluster that needs replica sets (List.Spread) but has not stored any yet, for example because it
-// has just grown. The member is then assigned no group until the sets are stored. Otherwise a joining member would open
-// a replica of every group, although it is to hold only some.
+// has just grown. The member is then assigned no group until the sets are stored. This keeps a joining member from
+// opening a replica of every group, when the sets will give it only some groups.
 func (r records) assigned(id string) func(group uint32) bool {
 	if r.placement.Groups != nil {
 		return func(group uint32) bool { return slices.Contains(r.placement.Of(group, nil), id) }

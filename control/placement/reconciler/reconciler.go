@@ -77,8 +77,8 @@ type Options struct {
 	// copies count as complete.
 	//
 	// Cold must be at least as current as Groups.View. Suppose that View has reported a log entry as applied, and that
-	// the entry refers to a new cold object. Cold must then take that object into account before it reports the copies
-	// as complete.
+	// the entry refers to a new cold object. From then on, Cold must not report the copies as complete without having
+	// checked for that object.
 	Cold func() placement.Cold
 	// Health returns the state of this node's object store and certificates. It must not block. If nil, none is
 	// reported.
@@ -96,7 +96,7 @@ type Options struct {
 	Interval time.Duration    // time between idle rounds; 1 s if 0
 	PerGroup time.Duration    // the time between idle rounds is at least this, multiplied by the number of groups
 	Timeout  time.Duration    // for fetching a member's report; a move gets 10 times as long; 1 s if 0
-	Outage   time.Duration    // how long a group may be unserved before the node is unready; 10 s if 0, at least four intervals
+	Outage   time.Duration    // how long a group may lack a reachable leader before this node is unready; 10 s if 0; see longestOutage
 	Log      *slog.Logger     // nil disables logging
 }
 
@@ -159,7 +159,7 @@ func (k *Reconciler) Run(ctx context.Context) {
 		progress := k.round(ctx)
 		interval := k.interval(k.Status())
 		next := time.Until(began.Add(interval))
-		if progress { // poll again soon: a further change is possible once the replicas reflect this one
+		if progress { // poll again soon: the next change can be planned once the reports show this round's changes
 			next = interval / 50
 		}
 		select {
@@ -182,7 +182,7 @@ func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	own := k.Groups.View() // read first, so that k.Cold accounts for all entries that own shows as applied
+	own := k.Groups.View() // read before k.Cold, so that k.Cold covers the objects of every entry applied in own
 	return k.report(k.records(), own)
 }
 

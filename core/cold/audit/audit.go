@@ -170,7 +170,7 @@ func (c *checker) checkSuspects(ctx context.Context) {
 	suspects := slices.Collect(maps.Values(c.suspects))
 	c.mu.Unlock()
 	for _, s := range suspects[:min(len(suspects), batch)] {
-		lost, _ := c.lost(ctx, s.Damage) // if the store fails, a later read reports the object again
+		lost, _ := c.lost(ctx, s.Damage) // an error drops the suspect; the next failed read reports it again
 		c.mu.Lock()
 		delete(c.suspects, s.Key)
 		switch {
@@ -189,9 +189,9 @@ func (c *checker) checkSuspects(ctx context.Context) {
 // recheckObjects checks the objects that are recorded as lost, and forgets those that are readable again or no longer
 // needed.
 //
-// An object that a stream still references must be read from the store. To limit these requests, one call skips such
-// objects once it has found 16 objects (batch) to be still lost. It does not skip the other objects, because they may
-// be no longer needed, and can then be forgotten.
+// Checking an object that a stream still references costs a request to the store. To limit these requests, a call skips
+// referenced objects once it has found 16 objects (batch) to be still lost. It never skips an object that no stream
+// references, because that object may no longer be needed, and can then be forgotten.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })

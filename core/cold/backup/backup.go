@@ -26,9 +26,9 @@ import (
 // Status is the progress of a named backup, as the admin API reports it.
 type Status struct {
 	Name    string `json:"name"`
-	Request string `json:"request"`  // unique id of the request; begins with its time
+	Request string `json:"request"`  // unique id of the request that created the backup; begins with a timestamp
 	Groups  int    `json:"groups"`   // groups that have written their part
-	Of      int    `json:"of"`       // all groups
+	Of      int    `json:"of"`       // number of groups in the cluster
 	Deleted bool   `json:"deleting"` // the parts are being deleted
 
 	Failed       int    `json:"failed,omitempty"`        // groups whose part lacks objects; not counted in the Groups field
@@ -64,10 +64,10 @@ type Manager struct {
 }
 
 const (
+	// kickCall is the RPC that makes another member's flusher act on the backup notes at once.
 	kickCall = rpc.JSON[rpc.None, rpc.None](rpc.Backups)
-	// kickTimeout limits the wait for kickCall, because the called member may be down. kickCall is the RPC that makes
-	// another member act on the backup notes at once. A member that misses the call acts on them at its next
-	// checkpoint.
+	// kickTimeout limits the wait for kickCall, because the called member may be down. A member that misses the call
+	// acts on the notes at its next checkpoint.
 	kickTimeout = time.Second
 )
 
@@ -174,8 +174,8 @@ func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
 	return err
 }
 
-// Keeps reports whether a group still needs its part of the given backup. It does if it has a note for the backup, and
-// that note is not marked as Gone. The read is linearizable.
+// Keeps reports whether a group still needs its part of the given backup. That is so while the group has a note for
+// the backup that is not marked as Gone. The read is linearizable.
 //
 // A group commits the note before it writes its part. So if the caller has found a part in an object store, a missing
 // note means that the backup was deleted. It cannot mean that the backup is still being created.

@@ -206,8 +206,8 @@ const markMemory = 16
 // its beginning or at an endMark. Without endMarks, a reader would decode the list from its beginning for each page of
 // the range. endMarks are kept only in memory; they are not stored in the object.
 type endMark struct {
-	end uint64 // the last record end before this position
-	at  int    // byte offset in the encoded record ends
+	end uint64 // stream position of the last record end that is encoded before the mark
+	at  int    // the mark's byte offset in the encoded list
 }
 
 // markEnds returns the endMarks for a range's encoded list of record ends (table), which must be valid. The range

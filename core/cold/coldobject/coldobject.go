@@ -55,7 +55,7 @@ type ID struct {
 	Object uint64
 }
 
-// Of converts an object number to an ID. The number is one that the given group uses in its state, read plans or
+// Of returns the ID of the object that the given group refers to by the given number, in its state, read plans or
 // tables.
 //
 // Usually the object belongs to that group. But the child of a split also references objects of its parent. The number

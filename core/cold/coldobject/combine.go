@@ -1,7 +1,8 @@
 package coldobject
 
-// Combine repairs a whole object in place from a second copy of it. It replaces each damaged part (the footer, the
-// index, the block table or a block) with the same part of the second copy, if that part passes its checksum.
+// Combine repairs content, a whole object, in place from other, a second copy of that object. It replaces each damaged
+// part (the footer, the index, the block table or a block) with the corresponding bytes of other, if those pass their
+// checksum.
 func Combine(id ID, content, other []byte) {
 	size := int64(len(content))
 	if len(other) != len(content) || size < footerSize {

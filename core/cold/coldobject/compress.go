@@ -44,8 +44,8 @@ func sizeOf(parts [][]byte) (n int) {
 	return n
 }
 
-// compressor compresses the blocks of one object. Each object gets a new compressor, so that an idle node holds no
-// memory for one. That is cheap: creating a compressor takes less time than compressing one block.
+// compressor compresses the blocks of one object. Each object gets a new compressor, so that an idle node keeps no
+// encoder in memory. That is cheap: creating a compressor takes less time than compressing one block.
 type compressor struct {
 	id      ID
 	encoder *zstd.Encoder // nil until a block looks compressible

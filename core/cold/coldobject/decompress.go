@@ -66,9 +66,9 @@ func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, er
 // expand returns the bytes [offset, offset+length) of an object's uncompressed payload. It verifies and decompresses
 // the blocks that hold them.
 //
-// It works in place. On entry, buf must start with those blocks as they are stored, and must have the length that the
-// function Space returns for this range. The blocks are expanded from last to first, so that the output never
-// overwrites a block that is still compressed.
+// It works in place. On entry, buf must start with those blocks as they are stored, and must be Space(offset, length)
+// bytes long. The blocks are expanded from last to first, so that the output never overwrites a block that is still
+// compressed.
 func (d *decoder) expand(buf []byte, l layout, id ID, offset, length uint64) ([][]byte, error) {
 	first := offset / BlockSize
 	parts := make([][]byte, blocksOf(offset+length)-first)

@@ -10,8 +10,8 @@ import (
 // CorrectFlip tries to repair a whole object in place by flipping one bit. If the object then passes Verify,
 // CorrectFlip returns the offset of the corrected byte in content. Otherwise it leaves the object unchanged.
 //
-// The caller must tell the operator about a repair. Matching checksums are the only evidence that it is right, because
-// there is no second copy of the object to compare with.
+// The caller must tell the operator about a repair. Matching checksums are the only evidence that the repair is right,
+// because there is no second copy of the object to compare with.
 func CorrectFlip(ctx context.Context, id ID, content []byte) (offset int64, corrected bool) {
 	flip, found := findFlip(id, content)
 	if !found {

@@ -195,7 +195,7 @@ func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, erro
 }
 
 // openIndex verifies and decodes an object's stored index. The input is usually a small part of a larger read buffer.
-// The result shares no memory with it, so that this buffer can be freed.
+// The result does not point into that buffer, so the buffer can be freed.
 func openIndex(stored []byte, f footer) (x *Index, err error) {
 	if checksum(stored) != f.indexSum {
 		return nil, ErrChecksum

@@ -116,9 +116,9 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// Do not fail yet if the block table cannot be decoded. The object may be an uncompressed one whose first
-		// header is damaged so that it looks compressed. Its other blocks are then still readable. So try to read it as
-		// uncompressed, which is what the zero layout in l means, and report tableErr only if that finds damage.
+		// Do not fail yet if the block table cannot be decoded. Damage to the first header can make an uncompressed
+		// object look compressed, although its other blocks are still readable. After an error, l is the zero layout,
+		// so the object is read as uncompressed. Report tableErr only if that read finds damage too.
 		l, tableErr = decodeLayout(q.head, q.id)
 	}
 	if l.compressed() {
@@ -130,7 +130,7 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 	case err == nil && !known && tableErr == nil:
 		r.layouts.Add(q.id, l)
 	case err != nil && damaged(err):
-		r.Forget(q.id) // the layout may come from a damaged copy
+		r.Forget(q.id) // the cached layout may have been read from a damaged copy of the object (see Copy)
 		err = cmp.Or(tableErr, err)
 	}
 	return parts, err
@@ -160,7 +160,7 @@ type request struct {
 	offset, length uint64
 	buf            []byte
 
-	head  []byte // the beginning of the object, in buf, if it was read
+	head  []byte // the object's first bytes, a slice of buf; nil unless readHead has read them
 	whole bool   // the head field holds the entire object
 }
 
@@ -168,8 +168,8 @@ type request struct {
 // where each block is stored.
 //
 // If the requested range begins in the first block, readHead reads on to the end of that range, to save a second
-// request. It cannot know yet where the range ends in the stored object, so it assumes that the object is uncompressed.
-// That nearly always covers the range in a compressed object too.
+// request. It cannot know yet where the range ends in the stored object, so it reads as many bytes as an uncompressed
+// object would need. Those bytes nearly always include the whole range in a compressed object too.
 func (q *request) readHead(ctx context.Context) error {
 	size := int64(HeadSize)
 	if q.offset < BlockSize {

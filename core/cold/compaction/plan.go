@@ -20,7 +20,7 @@ import (
 // Limits of one new object.
 const (
 	maxBytes  = 64 << 20 // stream bytes
-	maxPlaces = 1 << 20  // approximate size, in bytes, of the command that records its ranges
+	maxPlaces = 1 << 20  // approximate size, in bytes, of the flush command that records the object's ranges
 )
 
 // View is a group's state at one moment.
@@ -28,7 +28,7 @@ type View interface {
 	// EachObject visits the objects in which streams have ranges.
 	EachObject(visit func(object uint64, live stream.Live))
 	// EachFlushedTo calls visit, in name order, for every stream with ranges in the given objects. It may visit other
-	// streams too. It stops when visit returns false. The callback must not keep its argument after it returns.
+	// streams too. It stops when visit returns false. visit must not retain its argument.
 	EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool)
 	// EachFragmented is like EachFlushedTo, but visits the streams that have more than stream.FewRanges ranges. The
 	// order of the streams is unspecified.
@@ -119,7 +119,7 @@ func start(s *stream.Flushed, place int) uint64 {
 }
 
 // growth limits how often compaction copies the same bytes. Small objects or ranges are merged when the result is at
-// least this many times as large as each of them. Each merge thus multiplies the size, so a byte is copied only a
+// least this many times as large as each input. Each merge thus multiplies the size, so a byte is copied only a
 // logarithmic number of times.
 const growth = 12
 
@@ -227,7 +227,7 @@ func planEmptying(v View, objects map[uint64]bool) []Copy {
 
 const (
 	oneRead  = 8 << 20          // bytes that a reader gets with one request
-	fewReads = stream.FewRanges // an idle stream should have at most this many ranges, plus one per oneRead bytes
+	fewReads = stream.FewRanges // target number of ranges of a long-unused stream (see idle), plus one per oneRead bytes
 )
 
 // planJoins plans copies for streams that are stored in many small ranges. Each copy joins adjacent ranges into one, so
@@ -294,8 +294,8 @@ func runs(s *stream.Flushed, idle bool, unreadable map[uint64]bool) []run {
 }
 
 // join merges adjacent small runs, and returns all runs, merged or not. A run is small if it has at most limit bytes.
-// To avoid copying the same bytes often, join merges a sequence of small runs only if together they have at least 12
-// times (the constant growth) that many bytes.
+// To avoid copying the same bytes often, join merges a sequence of small runs only if together they have at least
+// growth*limit bytes.
 func join(all []run, limit uint64) (joined []run) {
 	for i := 0; i < len(all); {
 		sum, j := uint64(0), i

@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long Admit waits for the Gate to open. A command waits equally long for a leader if its group has
-// none.
+// admitTimeout is how long Admit waits for the Gate to open. It equals the time for which a command waits for a leader
+// if its group has none.
 const admitTimeout = 10 * time.Second
 
 // Gate decides whether a node may propose commands. It is unrelated to a bucket's creation fence, which other packages
@@ -63,7 +63,7 @@ func (g *Gate) IsOpen() bool {
 	}
 }
 
-// Wait blocks while the Gate is undecided, or until ctx is done. It returns nil if the Gate is open. If the Gate is
+// Wait blocks until the Gate opens or shuts, or ctx is done. It returns nil if the Gate is open. If the Gate is
 // shut, it returns the reason why the node must not serve.
 //
 // The Gate normally opens once the node has compared its state with the object store. It also opens if the node has to

@@ -34,7 +34,8 @@ const (
 	// keeps running after a restore.
 	identityEvery   = 10 * time.Second
 	identityTimeout = 5 * time.Second
-	// identityRetry replaces identityEvery after a read of the identity has timed out or found the store unavailable.
+	// identityRetry is the pause before the next read of the identity, if the last read timed out or found the store
+	// unavailable.
 	identityRetry = 2 * time.Second
 	// leaderRetry is the pause before the store is verified again, if the last attempt failed because group 0 had no
 	// leader.
@@ -60,7 +61,7 @@ type Options struct {
 	Log      *slog.Logger
 
 	// Claimed tells the node whether the object store is known to be this cluster's own. A node that starts with a new
-	// store waits for the first call. The Guard calls it in two cases while it verifies the store:
+	// store waits for the first call of Claimed. The Guard calls it in two cases while verifying the store:
 	//   - With own=false, if the first attempt fails and will be retried. The store's owner is then still unknown.
 	//   - With own=true, when an attempt has shown that the store belongs to this cluster and has no changes that the
 	//     node lacks. The node can then run its own checks of the store. If Claimed returns an error, the attempt
@@ -84,7 +85,7 @@ type Guard struct {
 
 	claimedTerm atomic.Uint64 // the last term in which this node claimed the root of group 0
 	claims      chan struct{} // signaled each time that this node claims the root of group 0
-	claimed     chan struct{} // closed when it first claims that root
+	claimed     chan struct{} // closed when this node first claims that root
 	firstClaim  sync.Once
 
 	stopping sync.Once
@@ -104,8 +105,8 @@ func (g *Guard) Gate() *Gate { return g.gate }
 func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
 // Run does the Guard's work until ctx is done:
-//  1. It waits for the store to answer, and verifies it (see tryVerify).
-//  2. It starts the given function, which writes the heartbeat.
+//  1. It waits for the store to answer, and verifies the store (see tryVerify).
+//  2. It calls the heartbeat argument on a new goroutine. That function keeps writing the heartbeat.
 //  3. It polls the store's identity, and stops the node if another cluster has taken the store over.
 func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.Identity)) {
 	defer g.gate.abandon()
@@ -174,7 +175,7 @@ func (g *Guard) verify(ctx context.Context) (id manifest.Identity, ok bool) {
 			o.Log.Error("object store for cold objects cannot be used yet; appends go on, reads of cold objects get 503", "err", err)
 		}
 		pause := failures.Next()
-		if errors.Is(err, group.ErrNoLeader) { // retry soon, because writes are blocked until then
+		if errors.Is(err, group.ErrNoLeader) { // retry soon, because writes wait at the Gate meanwhile
 			pause = leaderRetry
 		}
 		_ = backoff.Sleep(ctx, pause)
@@ -240,7 +241,7 @@ func (g *Guard) watch(ctx context.Context, id manifest.Identity) {
 //
 // It detects such a copy by reading the root of group 0. If the root's writer had applied commands that this cluster
 // lacks, GuardHeartbeat stops the node. It reads the root at two points:
-//   - Before the write, unless this node has claimed that root in the given term. The claim makes the same check.
+//   - Before the write, unless this node has claimed that root in the given term, and so has checked it already.
 //   - After a write that failed with manifest.ErrFenced, to learn whether the other writer is such a copy, or just a
 //     later leader of this cluster.
 func (g *Guard) GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) (err error) {

@@ -59,7 +59,7 @@ func (h history) checkAll(ctx context.Context) error {
 	return checks.Wait()
 }
 
-// check is like checkAll for the root of one group.
+// check is like checkAll, but checks only the root of one group, and not the heartbeat.
 func (h history) check(ctx context.Context, group uint32) error {
 	root, err := h.root(ctx, group)
 	if err != nil {
@@ -92,7 +92,7 @@ func ignoreUnreadable(err error) error {
 //
 // If the group has no quorum, its lineage is unavailable, and compare returns nil without checking. An error here would
 // keep all other groups on this node from using the store. Skipping the check is safe, because the group's next leader
-// makes the same comparison with the root when it claims that root.
+// checks the group's lineage against the root when it claims that root.
 func (h history) compare(ctx context.Context, root *manifest.Root, status manifest.GroupStatus) error {
 	if root == nil {
 		return nil

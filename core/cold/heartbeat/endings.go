@@ -19,7 +19,7 @@ import (
 // final but lacks that snapshot. The zero value is ready to use.
 type Endings struct {
 	mu   sync.Mutex
-	root struct{ term, applied, newest uint64 } // the root in the object store; term is 0 if unknown
+	root struct{ term, applied, newest uint64 } // the stored root; term is 0 if unknown; for newest, see e.known
 
 	list       []ended // oldest first
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
@@ -30,7 +30,7 @@ type Endings struct {
 	// store.
 	beforeCut          int    // number of leading elements of e.list that ended before the cut
 	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
-	known              uint64 // equals e.newest, or 0 if the cut has pending forks, which may yet become new streams
+	known              uint64 // the cut has the streams up to this incarnation; 0 if a pending fork may yet add one
 	incompleteSinceCut bool   // e.list lacks some streams that ended since the cut
 }
 
@@ -71,7 +71,7 @@ func (e *Endings) Changed(name stream.Name, id uint64, groups int) {
 // add appends a deleted, expired or changed stream to e.list. It ignores a stream that was created after the state was
 // last frozen for a checkpoint, because readers cannot find that stream in any checkpoint.
 //
-// The heartbeat's size is limited, and each group may use an equal part of it. If the list outgrows that part, add
+// The lists of all groups share half of manifest.MaxHeartbeat, in equal parts. If e.list outgrows its part, add
 // discards the list and marks it incomplete. The caller holds e.mu.
 func (e *Endings) add(s ended, groups int) {
 	if s.id > e.newest {
@@ -132,7 +132,7 @@ func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.root.term, e.newest, e.list, e.beforeCut, e.bytes = 0, 0, nil, 0, 0
-	e.incompleteSinceCut = true // a checkpoint in progress does not make the list complete
+	e.incompleteSinceCut = true // so that e.list stays incomplete if a checkpoint begun before Reset is published
 }
 
 // overflowed reports whether e.list lacks some of the streams that have ended since the last checkpoint. That happens,
@@ -167,7 +167,7 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 	for name, id := range newest {
 		info, err := m.Stat(name, now)
 		if err == nil && info.Present() <= id || errors.Is(err, stream.ErrMoved) {
-			continue // the stream had not expired after all, or another group now reports it
+			continue // the stream had not expired after all, or a split has moved it to a group that now reports it
 		}
 		s.Ended = append(s.Ended, manifest.Ended{
 			Name: string(name), ID: id, Kept: errors.Is(err, stream.ErrGone), Again: err == nil, Replaced: err == nil,

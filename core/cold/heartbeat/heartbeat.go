@@ -89,7 +89,7 @@ func (r *Reporter) Serve(mux rpc.Mux) {
 
 // Run writes the heartbeat at regular intervals while this node leads group 0. It returns when ctx is done.
 //
-// Run also writes one as soon as this node has claimed the root of group 0, which a new leader does. Otherwise a
+// Run also writes a heartbeat as soon as this node, as a new leader, has claimed the root of group 0. Otherwise a
 // leadership that is shorter than the interval might produce no heartbeat.
 func (r *Reporter) Run(ctx context.Context, id manifest.Identity) {
 	w := manifest.NewHeartbeatWriter(r.Store, id)
@@ -179,7 +179,7 @@ func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	}
 	g.View(func(m *stream.Machine, now int64) { s = g.Endings().status(m, term, now) })
 	if s.Term != 0 {
-		if head := g.Lineage().Head(); head.Term == term { // otherwise the index is a later leader's
+		if head := g.Lineage().Head(); head.Term == term { // otherwise head.Last is a log index of a later leader's term
 			s.Confirmed = head.Last
 		}
 	} else if g.Endings().overflowed() {

@@ -17,12 +17,12 @@ const BackupsPrefix = "backups/"
 // is unique. So a delayed write or deletion for an earlier backup cannot affect a new backup with the same name.
 type BackupID struct {
 	Name    string `json:"name"`
-	Request string `json:"request"` // unique id of the request; begins with its time, such as 20261222T160512Z
+	Request string `json:"request"` // unique id of the request; begins with a timestamp, such as 20261222T160512Z
 }
 
 // BackupPart is one group's part of a backup: a copy of the group's root.
 type BackupPart struct {
-	To   uint64 `json:"to"` // the part needs no object numbered above this
+	To   uint64 `json:"to"` // upper bound on the numbers of the objects that the part needs
 	Root Root   `json:"root"`
 	BackupDamage
 }
@@ -133,8 +133,8 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 
 // Backups lists the backups for which at least minParts groups have written their part, sorted by name and time.
 //
-// A backup is complete only if the groups that have written a part together own all slots. Backups merely counts the
-// parts, so a listed backup may be incomplete.
+// A backup is complete only if the groups that have written a part together own all slots. This function only
+// counts the parts, so a listed backup may be incomplete.
 func Backups(ctx context.Context, b objstore.Store, minParts int) (found []BackupID, err error) {
 	parts := make(map[BackupID]int)
 	for object, err := range b.List(ctx, BackupsPrefix) {

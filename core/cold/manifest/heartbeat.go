@@ -37,13 +37,13 @@ type GroupStatus struct {
 	Term    uint64  `json:"term"`            // term of the current root; 0 if the group's status is unknown
 	Applied uint64  `json:"applied"`         // log index of the current root
 	Age     int64   `json:"age"`             // age of the confirmation when the heartbeat was written, in milliseconds; may be overestimated
-	New     bool    `json:"new,omitempty"`   // the group has streams that are newer than the root
+	New     bool    `json:"new,omitempty"`   // the group may have streams that the root's checkpoint lacks
 	Ended   []Ended `json:"ended,omitempty"` // streams of the root that have since been deleted or changed
 
-	Share *slot.Share `json:"share,omitempty"` // the slots that the group has; see ShareOf
+	Share *slot.Share `json:"share,omitempty"` // the slots that the group owns; see Identity.ShareOf
 
 	// Confirmed is the log index up to which the leader had applied commands when it reported this status. A starting
-	// node uses it to detect a disk rollback: if the log that the group has now ends before this index, commands were
+	// node uses it to detect a disk rollback: if the group's current log ends before this index, commands were
 	// lost. The root alone cannot reveal the loss of commands that are newer than the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
 }
@@ -61,7 +61,7 @@ type GroupStatus struct {
 type Ended struct {
 	Name  string `json:"name"`
 	ID    uint64 `json:"id"`              // an incarnation; see above
-	Kept  bool   `json:"kept,omitempty"`  // forks still read the stream, so its name cannot be reused
+	Kept  bool   `json:"kept,omitempty"`  // soft-deleted: forks still read the stream, so its name cannot be reused
 	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
 
 	// Replaced distinguishes the two cases in which the Again field is true:
@@ -102,7 +102,7 @@ type HeartbeatWriter struct {
 
 	objects objstore.Conditional
 	store   Identity
-	term    uint64 // of the last write
+	term    uint64 // Raft term passed to the last call of Write
 
 	present Heartbeat // the heartbeat last seen in the object store
 	version objstore.Version
@@ -118,8 +118,8 @@ func NewHeartbeatWriter(b objstore.Conditional, store Identity) *HeartbeatWriter
 // status, indexed by group number. If a group's status is zero or missing, Write repeats the group's previous status
 // with a higher Age.
 //
-// askedAt is the time at which the caller began to ask the leaders for these statuses. Write computes their Age from
-// it, so no leader may have confirmed its status before that time.
+// askedAt is the time at which the caller began to ask the leaders for these statuses. Write measures each Age from that
+// time, so every status must have been confirmed at or after it. Otherwise its Age would be too low.
 //
 // The error wraps ErrFenced or ErrForeign if another node now writes the heartbeat. After an error of the object store,
 // Write can be retried.

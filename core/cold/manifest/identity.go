@@ -31,13 +31,13 @@ type Identity struct {
 	// Parent is set if this store's streams were restored or recovered from another store. It is the ID (the Store
 	// field) of that other store.
 	Parent string `json:"parent,omitempty"`
-	// Compress must be true for nodes that run with --cold-compress auto to compress the objects in this store. It is
-	// false only if release 0.2 created the identity. Readers of that release may then still use the store, and they
-	// cannot read compressed objects.
+	// Compress permits compression: with --cold-compress auto, nodes compress the objects in this store only if it is
+	// true. It is false only if release 0.2 created the identity. Readers that run 0.2 may then still use the store,
+	// and they cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
 	// Copy is true for a store that only holds backups copied from another store. A cluster may be restored from such a
-	// store, but must not otherwise use it. That includes the cluster that wrote the backups: its state may no longer
-	// know the copied objects, so it would delete them as orphans.
+	// store, but must not otherwise use it. Even the cluster that wrote the backups must not: its groups may no longer
+	// know the copied objects, and would then delete them as orphans.
 	Copy bool `json:"copy,omitempty"`
 }
 
@@ -77,7 +77,7 @@ func (id Identity) admits(want Identity) error {
 	case id.Copy && !want.Copy:
 		return fmt.Errorf("%w: %s marks it as a store of copied backups: restore from it, or choose another bucket or prefix for --cold",
 			ErrForeign, IdentityKey)
-	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // other fields may differ, because earlier releases drop them
+	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // ignore the other fields, which earlier releases drop
 		return nil
 	case id.Store != want.Store:
 		return fmt.Errorf("%w: %s names store %s, and this is %s: choose another bucket or prefix for --cold",

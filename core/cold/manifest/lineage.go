@@ -30,11 +30,11 @@ type Lineage []Span
 const (
 	maxRecentSpans = 64
 	maxPinnedSpans = 8
-	// afterPinned is how many of the spans that follow each pinned span Extend keeps as well.
+	// afterPinned is the number of further spans that Extend keeps after each pinned span.
 	//
 	// The lineage must keep the span of the leader that last claimed the root. Normally that span is pinned. But
-	// pinning is a separate step after the claim, and the leader may crash in between. Its unpinned span is then one of
-	// the first after an earlier leader's pinned span, so keeping these preserves it.
+	// pinning is a separate step after the claim, and the leader may crash in between. That leader's unpinned span then
+	// closely follows an earlier leader's pinned span, so it is among the further spans that Extend keeps.
 	afterPinned = 3
 )
 
@@ -121,7 +121,7 @@ func (l Lineage) includesUnrecorded(r *Root) bool {
 			return r.Applied <= s.Last
 		}
 		if s.Term == r.Term {
-			return false // in this lineage, the term had a different leader
+			return false // this term's leader recorded a span, so it is not the leader that wrote r
 		}
 	}
 	return r.Applied == 0
@@ -160,9 +160,9 @@ type Relation int
 // The relations of a first state to a second one.
 const (
 	Same       Relation = iota
-	Ancestor            // the second has all of the first, and more
-	Descendant          // the first has all of the second, and more
-	Diverged            // neither is known to have all of the other
+	Ancestor            // the second state includes all commands of the first, and more
+	Descendant          // the first state includes all commands of the second, and more
+	Diverged            // neither state is known to include all commands of the other
 )
 
 // String returns the relation's name in lower case.
@@ -209,7 +209,7 @@ func relation(older, newer bool) Relation {
 }
 
 // withoutIdleSpans returns l without the idle spans at its end. A new leader's first command adds its span to the
-// lineage. The span is idle if it has no other command, so that its leader has changed nothing else.
+// lineage. The span is idle if that is its only command, which means that its leader has changed nothing else.
 func (l Lineage) withoutIdleSpans() Lineage {
 	if len(l) == 0 {
 		return l.At(0)

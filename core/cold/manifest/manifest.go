@@ -36,8 +36,8 @@ var (
 	// ErrFenced means that this node may no longer write a document of the manifest. A leader of a later term has
 	// written it, or a restored cluster has taken over the store.
 	ErrFenced = errors.New("a later leader has taken over the manifest")
-	// ErrBehind means that the object store shows commands that this node lacks. Either the node's state is older than
-	// the store's, or the two have diverged.
+	// ErrBehind means that a root or the heartbeat reflects commands that this node has not applied. Either the node's
+	// state is older than the state recorded in the object store, or the two have diverged.
 	ErrBehind = errors.New("the object store is ahead of this node")
 	// ErrDamaged says that a document or table does not hold what was written.
 	ErrDamaged = errors.New("the manifest is damaged")

@@ -31,7 +31,7 @@ type known struct {
 }
 
 // NewReader returns a Reader for the object store that has the given identity. It reads the groups' roots through the
-// roots argument, and their tables through the objects argument. Only the latter may be a cache.
+// roots argument, which must not be a cache, and their tables through the objects argument, which may be one.
 func NewReader(roots objstore.Conditional, objects objstore.Store, store Identity) *Reader {
 	return &Reader{roots: roots, objects: objects, blocks: coldobject.NewReader(), store: store, known: make(map[uint32]*known)}
 }
@@ -72,8 +72,8 @@ func (r *Reader) of(group uint32) *known {
 // Lookup returns the newest entry of a stream in a group, and the root that it used. The error wraps ErrNoEntry if the
 // root has no such stream. It wraps ErrMoved if the group did not own the stream's slot at the checkpoint.
 //
-// If an object with a table is missing, the cached root may be outdated, so Lookup retries once with a fresh root. If
-// an object is still missing, Lookup fails with objstore.ErrUnavailable, and never reports the stream as missing.
+// If an object that holds a table is missing, the cached root may be outdated, so Lookup retries once with a fresh
+// root. If an object is still missing, Lookup fails with objstore.ErrUnavailable, and never with ErrNoEntry.
 func (r *Reader) Lookup(ctx context.Context, group, slot uint32, name string) (entry []byte, root *Root, err error) {
 	if root, err = r.Root(ctx, group, nil); err != nil {
 		return nil, nil, err

@@ -25,22 +25,22 @@ type Root struct {
 	Term     uint64  `json:"term"`           // of the leader that wrote the root
 	Nonce    string  `json:"nonce"`          // random: lets a writer recognize its own root after a lost response
 	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if the group has none in this epoch
-	Cut      int64   `json:"cut"`            // time of the checkpoint, in Unix milliseconds
+	Cut      int64   `json:"cut"`            // time of the checkpoint's last successful command, in Unix milliseconds
 	State    []byte  `json:"state"`          // the group's state other than its streams
 	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
 	Tables   []Table `json:"tables"`         // a full table, then delta tables, oldest first
 	Full     int64   `json:"full,omitempty"` // when the first table was written, in Unix milliseconds; 0 if unknown
 	Streams  int     `json:"streams"`        // number of streams; informational
 
-	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see ShareOf
+	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see Identity.ShareOf
 
 	// Lineage is the group's lineage at the time when the root was written. It may therefore extend to a later log
 	// index than the checkpoint (Applied). A Writer fills it in. Older releases that do not know this field ignore it,
 	// and drop it when they claim the root.
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Stopped is true if a leader wrote this root during a clean shutdown, and knew of no newer leader. The group's
-	// next leader clears the field when it claims the root. If all roots have it, a restore knows that the cluster has
-	// stopped, and need not watch the heartbeat to find out.
+	// next leader clears the field when it claims the root. If it is true in all roots, a restore knows that the
+	// cluster has stopped, and need not watch the heartbeat to find out.
 	Stopped bool `json:"stopped,omitempty"`
 	// Earlier is set from the time that a restore claims the root until the group writes its next checkpoint. During
 	// that time the root's tables still hold the old cluster's checkpoint, but the claim has overwritten Epoch, Term,
@@ -133,7 +133,7 @@ type Writer struct {
 	group   uint32
 	term    uint64
 	stopped error          // if not nil, Write fails with this error
-	lineage func() Lineage // returns the current lineage of the writer's group; nil if none is recorded
+	lineage func() Lineage // returns the group's current lineage; nil unless WithLineage was called
 
 	present  Root // the root last seen in the object store
 	version  objstore.Version
@@ -148,8 +148,8 @@ func NewWriter(b objstore.Conditional, store Identity, group uint32) *Writer {
 
 // WithLineage sets the function that returns the group's current lineage. Call it before Claim. It has two effects:
 //   - The writer records the lineage in each root.
-//   - The writer refuses to replace a root whose author had applied log entries that the current lineage does not
-//     include, as after a disk rollback. It fails with ErrBehind instead.
+//   - The writer fails with ErrBehind instead of replacing a root, if the leader that wrote that root had applied log
+//     entries which the current lineage lacks, as after a disk rollback.
 func (w *Writer) WithLineage(current func() Lineage) *Writer {
 	w.lineage = current
 	return w
@@ -252,7 +252,7 @@ func (w *Writer) reload(ctx context.Context) error {
 		if r.Applied != 0 {
 			r.Earlier = &Checkpoint{Epoch: r.Epoch, Term: r.Term, Applied: r.Applied, Lineage: r.Lineage}
 		}
-		r.Applied, r.Lineage = 0, nil // these refer to the log of the earlier epoch
+		r.Applied, r.Lineage = 0, nil // both describe the earlier epoch's Raft log, so they mean nothing in this epoch
 	} else if w.lineage != nil {
 		if err := w.lineage().CheckRoot(r); err != nil {
 			return err

@@ -13,9 +13,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// Table holds the locations of a table's blocks.
+// Table locates one table of a checkpoint: stream entries that are sorted by name and stored in blocks.
 type Table struct {
-	Blocks []Block // in the order of names
+	Blocks []Block // sorted by First
 }
 
 // Block is a part of a table, in a cold object of the group.

@@ -7,7 +7,7 @@
 // not check it again, because it accepts calls only from nodes of the cluster.
 //
 // Subscription requests differ, because their body names streams, and only the node that serves the request parses the
-// body. So they are proxied with the client's headers, and that node checks access to those streams.
+// body. So such a request is proxied with the client's headers, and the serving node checks access to those streams.
 //
 // The policy is not asked for CORS preflights, the greeting at "/", /healthz and /readyz: their clients send no
 // credentials, and the responses reveal no stream.
@@ -32,9 +32,9 @@ type Operation string
 
 // The operations. For each one, the comment says what kind of name the caller passes to Policy.Allow with it.
 const (
-	Read    Operation = "read"    // a stream, also as a fork's source or linked to a subscription
-	ReadAll Operation = "readall" // a subscription's pattern, or a listing's prefix followed by "**": all streams that it matches, now and later
-	Append  Operation = "append"  // a stream, also as the wake stream of a subscription
+	Read    Operation = "read"    // a stream; this includes a fork's source and a stream linked to a subscription
+	ReadAll Operation = "readall" // a subscription's pattern, or a listing's prefix plus "**"; includes future streams
+	Append  Operation = "append"  // a stream; this includes one to which a subscription appends its wakes
 	Create  Operation = "create"  // a stream
 	Delete  Operation = "delete"  // a stream
 	Manage  Operation = "manage"  // a bucket: create, change or delete it; "*" is the list of all buckets
@@ -100,7 +100,7 @@ func (AllowAll) Allow(*http.Request, Operation, string) (Grant, error) { return 
 // Grant is a Policy's permission for one request. The zero value is the permission for a
 // request that needs no credential.
 type Grant struct {
-	Until   time.Time // the credential expires then, and a live read ends; zero: never
+	Until   time.Time // when the credential expires, which ends a live read; zero: never
 	Private bool      // the response depends on a credential: shared caches must not keep it
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
@@ -218,7 +218,7 @@ func (*Unauthenticated) Unwrap() error { return ErrUnauthenticated }
 
 // Throttled is the error for a request that is refused because its client has reached a limit, such as a request rate.
 type Throttled struct {
-	After time.Duration // when a request can succeed again
+	After time.Duration // how long the client should wait before it retries
 }
 
 // Error implements error.

@@ -23,12 +23,12 @@ type Conn struct {
 	*net.TCPConn
 	listener  *Listener
 	accepted  time.Time
-	address   string                 // of the peer, as the name of an anonymous client
-	refused   atomic.Bool            // it could not be admitted within the limit, or a request was refused before its client was identified
-	index     int                    // in listener.conns, or in listener.spares; guarded by its mutex
-	spare     atomic.Bool            // it was accepted above the connection limit; changes under listener.mu
-	displaced atomic.Bool            // it is being closed to make room for a connection from above the limit
-	client    atomic.Pointer[string] // of the last request that was charged
+	address   string                 // client name made from the peer's IP address; used until Charge is called
+	refused   atomic.Bool            // promote found no room for it, or MarkRefused was called
+	index     int                    // in listener.conns, or in listener.spares; guarded by listener.mu
+	spare     atomic.Bool            // it is above the limit, in listener.spares; changes under listener.mu
+	displaced atomic.Bool            // it is being closed because a spare connection took its place
+	client    atomic.Pointer[string] // name from the last call of Charge; nil before the first
 	state     atomic.Int64
 	lingering atomic.Bool
 }
@@ -142,7 +142,7 @@ func (c *Conn) Charge(client string) bool {
 	}
 	switch last := c.client.Load(); {
 	case last == nil:
-		c.listener.mu.Lock() // excludes takeSlot, which may move a connection without a client above the limit
+		c.listener.mu.Lock() // takeSlot must not see c without a client and make it spare after the check below
 		c.client.Store(new(client))
 		c.listener.mu.Unlock()
 	case *last != client:

@@ -8,8 +8,8 @@
 // Options.Spare selects another policy, which shares the limit fairly among clients. The listener learns who the client
 // of a new connection is only from its first request. So it accepts a few connections above the limit, which are called
 // spare. When a request identifies the client (Conn.Charge), the spare connection must move within the limit:
-//   - It swaps places with a connection whose client is still unknown, which becomes spare instead.
-//   - Or it replaces a connection of a client that has many, and that connection is closed.
+//   - It swaps places with a connection whose client is still unknown. That connection becomes spare instead.
+//   - Or it replaces a connection of a client with many connections. The replaced connection is closed.
 //   - If neither is possible, the request is refused.
 //
 // Under this policy, the listener evicts an idle connection whose client is still unknown in only two cases: a new

@@ -157,9 +157,9 @@ func (l *Listener) remove(c *Conn) {
 
 // Stats holds the connection statistics of a Listener.
 type Stats struct {
-	Open    int           // connections
-	Evicted stats.Counter // connections that others have replaced since the start
-	Refused stats.Counter // connections above the limit since the start
+	Open    int           // open connections within the limit
+	Evicted stats.Counter // connections closed to make room for others, since the listener started
+	Refused stats.Counter // refusals because of the limit, since the listener started
 }
 
 // Stats returns the current counts.

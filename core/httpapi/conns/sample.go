@@ -16,7 +16,7 @@ type sample struct {
 
 	clients      fair.Sample[*Conn] // connections within the limit, by client; excludes s.unidentified
 	idle         []idleConn         // the idle connections in s.clients
-	unidentified []*Conn            // within the limit, idle, and without a client
+	unidentified []*Conn            // within the limit and idle; no request has identified their client
 }
 
 type idleConn struct {
@@ -72,11 +72,11 @@ func (s *sample) expendable(floor int) (order []*Conn) {
 	return order
 }
 
-// ofLargestUser picks a connection to close, so that the client named in the argument can have one more. It picks from
+// ofLargestUser picks a connection to close, to make room for a new connection of the client named other. It picks from
 // the client that has the most connections, and prefers an idle connection.
 //
-// It returns nil unless that client has at least two connections more than the named one. With a difference of one, the
-// two clients would only trade their counts, which is no fairer.
+// It returns nil unless the largest client has at least two connections more than other. With a difference of one, the
+// two clients would only trade their counts, which leaves the shares as unequal as before.
 func (s *sample) ofLargestUser(other string) *Conn {
 	first, count := s.clients.Largest()
 	if count <= s.clients.Count(other)+1 {
@@ -93,13 +93,14 @@ func (s *sample) ofLargestUser(other string) *Conn {
 // evictionOrder returns the connections that may be closed to make room for a new one, in the order in which to close
 // them. Call a connection "waiting" if it is above the limit (spares), or is idle and has no known client
 // (s.unidentified). The order is:
-//   - waiting connections that were refused, or that the listener is already closing;
+//   - waiting connections whose request was refused, or that the listener is already closing;
 //   - the idle connections of known clients that s.expendable selects;
-//   - the remaining waiting connections. Those from the remote address with the most come first, oldest first.
+//   - the remaining waiting connections: first those of the remote address that has the most of them, and then by age,
+//     oldest first.
 //
-// A known client loses a recently used connection only if its connections outnumber the remaining waiting ones. So
-// during a flood of new connections, the listener mostly closes connections of the flood. Other clients lose only idle
-// ones.
+// A known client loses a recently used connection only if it has more connections than there are in the last group. So
+// during a flood of new connections, the listener mostly closes connections of the flood. Known clients lose only idle
+// connections.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

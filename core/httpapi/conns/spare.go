@@ -2,9 +2,8 @@ package conns
 
 import "slices"
 
-// admitSpare accepts a connection even if the limit is reached. Whether the connection may stay depends on its client,
-// which is unknown until the first request. Until then a connection above the limit is called spare, and is kept in
-// l.spares.
+// admitSpare accepts a connection even if the limit is reached. A connection above the limit is called spare, and is
+// kept in l.spares. Whether it may stay open depends on its client, which only its first request reveals.
 //
 // admitSpare closes other connections in only two cases: l.spares has no free place for c, or Options.Max now returns
 // less than the number of connections in l.conns.
@@ -42,7 +41,7 @@ func (l *Listener) evictForSpare() {
 	}
 	order := s.evictionOrder(spares[:])
 	for _, c := range order {
-		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil { // already counted in Stats
+		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil { // already counted as evicted or refused
 			_ = c.CloseNow()
 			return
 		}
@@ -78,7 +77,7 @@ func (l *Listener) evictExpendable() bool {
 // If l.conns is full, c must take the place of another connection. The candidates are, in order of preference:
 //   - an idle connection whose client is unknown;
 //   - an idle connection that sample.expendable selects;
-//   - a connection of the client with the most connections, if it has at least two more than c's client.
+//   - a connection of the client with the most connections, if that client has at least two more than c's client.
 func (l *Listener) promote(c *Conn, client string) bool {
 	if l.takeSlot(c, client, false) {
 		return true

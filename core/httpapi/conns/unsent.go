@@ -12,7 +12,7 @@ import (
 // is too high for two reasons:
 //   - a few hundred clients that do not read would use up the TCP memory of the whole machine;
 //   - a blocked write resumes only when a third of the buffer is free. A slow client could take minutes to read that
-//     much, and the server would take it for a client that reads nothing.
+//     much, and the server would wrongly conclude that the client has stopped reading.
 const maxUnsent = 128 << 10
 
 func boundUnsent(c *net.TCPConn) {

@@ -62,11 +62,11 @@ type Options struct {
 	TLS bool
 
 	// Proxied says that this handler gets only requests that other nodes forward. The Host header can then be trusted,
-	// because it does not come from the client. The forwarding node sets it to its own address, as the client reached
-	// it (see Arrival).
+	// because it does not come from the client. The forwarding node sets Host to the address at which the client
+	// reached that node (see Arrival).
 	Proxied bool
 
-	Log *slog.Logger // of the server's own failures; nil discards
+	Log *slog.Logger // logs errors that are the server's fault; nil discards
 }
 
 type handler struct {

@@ -43,7 +43,7 @@ func NewHop(leader func(home string) (node string, here bool),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			node, _ := r.In.Context().Value(driverKey{}).(string)
 			r.SetURL(&url.URL{Scheme: "http", Host: node})
-			r.Out.Host = Arrival(r.In) // callbacks go to where the client reached this server
+			r.Out.Host = Arrival(r.In) // the receiving node builds callback URLs from Host (see Options.Proxied)
 			inject(r.In.Context(), r.Out.Header)
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) {

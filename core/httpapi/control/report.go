@@ -18,8 +18,8 @@ import (
 // memory that the decoding needs.
 const (
 	maxAcks     = 20_000                  // twice the most streams that one wake lists
-	maxAckBytes = 2 * stream.MaxNameBytes // of an ack's decoded path and offset
-	maxGap      = 1 << 20                 // bytes of JSON text without a complete ack
+	maxAckBytes = 2 * stream.MaxNameBytes // limit on an ack's decoded path and offset together
+	maxGap      = 1 << 20                 // most bytes of JSON to read before, between or after the acks
 )
 
 // readReport parses the request in which a subscription's worker reports its progress: the bearer token and the JSON
@@ -44,7 +44,7 @@ func readReport(r *http.Request) (subscription.Report, error) {
 // reportDecoder decodes the JSON body of a request from a subscription's worker. It decodes the items of the "acks"
 // array one at a time, so that the JSON decoder never has to buffer the whole body.
 type reportDecoder struct {
-	text   io.LimitedReader // its limit is renewed after each ack
+	text   io.LimitedReader // the body; text.N is reset to maxGap after each ack
 	json   *json.Decoder
 	report subscription.Report
 }

@@ -17,7 +17,7 @@ type conn struct {
 	*Client
 	server *Server
 	end    context.CancelFunc
-	tick   *time.Ticker // twice per heartbeat
+	tick   *time.Ticker // fires twice per Options.Heartbeat
 	expiry *time.Timer  // nil until beginLifetime is called
 
 	out    []byte // unsent events, in a pooled buffer; nil if there are none

@@ -31,8 +31,8 @@ const (
 // cursor holds a List's state for one stream: how far the client has got, and what the List is doing with the stream.
 type cursor struct {
 	Start           // where the next read begins; the inbox reads Start.Name concurrently
-	id       uint64 // Info.ID; 0 before the first read
-	present  uint64 // Info.Present
+	id       uint64 // the stream's Info.ID, to detect that it was recreated; 0 before the first read
+	present  uint64 // the incarnation that newly appended bytes have (Info.Present)
 	encoding sse.Encoding
 	legacy   bool
 	phase    phase
@@ -83,7 +83,7 @@ func (c *cursor) held(p *part) int {
 func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	if p.data = p.data[:len(p.data)-c.held(&p)]; len(p.data) == 0 {
-		return p // keep c.From: in a fork it may have the source's incarnation, and not e.ID
+		return p // keep c.From: at the end of a fork's inherited bytes, its incarnation is the source's, not e.ID
 	}
 	c.From = stream.Offset{Position: e.From + uint64(len(p.data)), Incarnation: e.ID}
 	if c.legacy {

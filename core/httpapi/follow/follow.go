@@ -12,9 +12,10 @@
 //   - a Prefix never sends an older state of a stream after a newer one. Changes may arrive out of order, so it takes
 //     only the stream's name from a change. It gets the state from a linearizable lookup, and runs only one lookup of
 //     a stream at a time;
-//   - a slow client holds a bounded number of changes and pages. Beyond that, a List only flags the stream to be read
-//     again, and a Prefix lists all streams again;
-//   - queued changes and concurrent reads are charged to the client. A stream that has left a list costs nothing.
+//   - the changes and pages that are kept for a slow client are bounded. If a change does not fit, a List flags its
+//     stream to be read again, and a Prefix lists all streams again;
+//   - queued changes and concurrent reads count against the client's share of the server's limits. A stream that a
+//     List no longer follows does not count.
 //
 // The package does not know HTTP or the access policy.
 package follow
@@ -52,8 +53,8 @@ type Problem struct {
 // Options configure a Server. All are required.
 type Options struct {
 	Feed    Feed
-	Reader  store.Reader // reads pages; may be stale
-	Present store.Reader // linearizable
+	Reader  store.Reader // reads pages; its state may be outdated
+	Present store.Reader // looks up a stream's current state, linearizably
 	Lister  Lister
 	Explain func(stream.Name, error) Problem
 
@@ -85,8 +86,8 @@ type Client struct {
 	// MayFollow authorizes the whole request again. It returns an error if the request is no longer allowed.
 	MayFollow func() error
 	// Lifetime is how long the server keeps the connection open before the client must reconnect. The time starts only
-	// after the client has been sent a first event for every stream. Otherwise a request for very many streams could
-	// end each time before it reaches the last one.
+	// after the client has been sent a first event for every stream. Otherwise, with very many streams, every
+	// connection could end before the server has reached the last stream.
 	Lifetime time.Duration
 }
 
@@ -97,8 +98,8 @@ const (
 	// These limit the bytes of stream changes that wait to be sent: maxQueued for one request, and maxAllQueued for all
 	// requests together.
 	//
-	// The first freeQueued bytes of each request do not count against maxAllQueued. So a request whose client keeps up
-	// never has to lock the shared budget, and can queue a change even if that budget is exhausted.
+	// The first freeQueued bytes of each request do not count against maxAllQueued. So a request whose queue stays that
+	// short never has to lock the shared budget, and can queue a change even if that budget is exhausted.
 	freeQueued   = 4 << 10
 	maxQueued    = 256 << 10
 	maxAllQueued = 64 << 20

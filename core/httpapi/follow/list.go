@@ -45,11 +45,11 @@ const refusalOverhead = 32
 // List prepares a request that follows the given streams, whose names must be distinct. Call Run on the result to serve
 // the request. Until then, the result holds no resources, and client.Send and client.Load need not be set.
 //
-// A stream that the client may not read is no error here; Run reports it in an event. List fails only if
+// A stream that the client may not read does not make List fail; Run reports it in an event. List fails only if
 // client.MayFollow refuses the whole request.
 func (s *Server) List(client *Client, starts []Start) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
-	problems := make(map[Problem]*Problem) // most are the same
+	problems := make(map[Problem]*Problem) // most refusals have equal problems, so they share one copy
 	for _, start := range starts {
 		if err := client.MayRead(start.Name); err != nil {
 			if p := s.options.Explain(start.Name, err); !p.Temporary {
@@ -201,7 +201,7 @@ func (l *List) mayRead(c *cursor) bool {
 	switch {
 	case err == nil:
 		return true
-	case l.conn.MayFollow() != nil: // the credential itself is refused: disconnect, and let the reconnect report that
+	case l.conn.MayFollow() != nil: // the credential is refused: disconnect; the client gets the error on reconnecting
 		c.phase = queued
 		l.conn.end()
 	case c.phase == idle || !l.server.options.Explain(c.Name, err).Temporary:
@@ -269,7 +269,7 @@ func (l *List) takeResult(r *result) {
 	case c.phase == done:
 	case !r.page.AtTail:
 		l.reread(c, &l.reads.backlog)
-	case c.lagging: // the page came from outdated state, and the feed may never report the missing data
+	case c.lagging: // the page ends at an outdated tail, and the feed may never report the appends after it
 		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)

@@ -15,8 +15,8 @@ import (
 // AttributeBatch is the number of streams whose attributes are looked up at a time. The attributes of that many streams
 // need at most 1 MiB.
 //
-// The listings that nodes return omit attributes, so each stream needs its own look-up. Nodes of older releases return
-// attributes in a look-up too, so attributes can be listed even while a cluster is only partly upgraded.
+// The listings that nodes return omit attributes, so each stream needs its own look-up (a call of Head). Look-ups
+// include attributes in older releases as well, so this works even while a cluster is only partly upgraded.
 const AttributeBatch = 64
 
 // Found is the result of looking up one stream: its state, or an error.
@@ -30,9 +30,9 @@ func (f *Found) Deleted() bool {
 	return errors.Is(f.Err, stream.ErrNotFound) || errors.Is(f.Err, stream.ErrGone)
 }
 
-// Since returns the stream's state from the look-up f, and makes sure that it has the time of the last write (Touched).
-// Nodes of release 0.3 report that time in listings, but not in look-ups. If it is missing, Since takes it from listed,
-// the same stream's state in an earlier listing. It never uses a time before the stream's creation.
+// Since returns f.Info, with the time of the last write (Touched) filled in. Nodes of release 0.3 report that time in
+// listings, but not in look-ups. If f lacks the time, Since copies it from listed, the stream's state in an earlier
+// listing, or uses the stream's creation time if that is later.
 func (f *Found) Since(listed *stream.Info) *stream.Info {
 	f.Touched = cmp.Or(f.Touched, max(listed.Touched, f.Created))
 	return &f.Info

@@ -47,7 +47,7 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
 	defer p.conn.close()
-	p.conn.write("id:listing\n\n") // with an id, the server can tell an EventSource's reconnect from a first request
+	p.conn.write("id:listing\n\n") // an EventSource returns the id in Last-Event-ID, which identifies a reconnect
 	p.conn.flush()
 
 	follower, keys := p.server.options.Feed.Follow(&p.changed), []feed.Key{feed.Prefix(text)}
@@ -59,7 +59,7 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	defer p.changed.take()
 	defer follower.Remove(keys...)
 	follower.Await(ctx)
-	p.changed.Gap() // the first listing
+	p.changed.Gap() // makes catchUp send the first listing
 	for {
 		select {
 		case <-p.changed.signal:
@@ -254,7 +254,7 @@ type state struct {
 	Next        string `json:"next_offset"`
 	Size        uint64 `json:"size"`
 	Created     int64  `json:"created_at_ms"`
-	Written     int64  `json:"last_write_at_ms,omitempty"` // a node of release 0.3 omits it in a look-up
+	Written     int64  `json:"last_write_at_ms,omitempty"` // absent if a node of release 0.3 answered the look-up
 
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
@@ -265,7 +265,7 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	switch err := p.conn.MayRead(name); {
 	case ctx.Err() != nil:
 	case err != nil && (p.server.options.Explain(name, err).Temporary || p.conn.MayFollow() != nil):
-		p.conn.end() // the client would mistake a missing stream for a deleted one
+		p.conn.end() // if the stream were just left out, the client would conclude that it was deleted
 	case err != nil:
 	case info == nil:
 		p.conn.event("deleted", map[string]string{"stream_id": name.Path()})
@@ -281,7 +281,7 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 			s.Status = "Closed"
 		}
 		text, err := Marshal(s)
-		if err != nil { // attributes are validated before they are stored
+		if err != nil { // not expected: attributes are checked to be JSON before they are stored
 			p.conn.end()
 			break
 		}

@@ -33,7 +33,7 @@ type reads struct {
 // result is the outcome of a read.
 type result struct {
 	cursor  *cursor
-	page    *store.Page // released already
+	page    *store.Page // already released: only its metadata is valid, and its bytes are in data
 	data    []byte
 	release func()
 
@@ -111,9 +111,9 @@ func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err 
 // GET of the stream would suggest the same offset.
 //
 // resumeAt also returns the error to report. That is err, with two exceptions:
-//   - If the lookup of the offset fails, it is the lookup's error.
-//   - If a read from the earliest offset raced with a trim, and the stream has no snapshot, it is a temporary error, so
-//     that the read is retried.
+//   - If looking up the stream's state fails, resumeAt returns the lookup's error.
+//   - If a read from the earliest offset raced with a trim, and the stream has no snapshot, resumeAt returns a
+//     temporary error, so that the read is retried.
 func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Offset, error) {
 	trimmed := errors.Is(err, stream.ErrTrimmed)
 	if !trimmed && !errors.Is(err, stream.ErrForeignOffset) {

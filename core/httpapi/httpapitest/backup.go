@@ -6,7 +6,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Backup returns the store's state.
+// Backup returns the store's serialized state, which Restore accepts.
 func (s *Store) Backup() ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -60,7 +60,7 @@ func (s *Store) piece(ctx context.Context, info *stream.Info, from, to, size uin
 	return pages.Piece(ctx, page.Range{Name: info.Name, ID: info.ID, From: from, To: to})
 }
 
-// Seek finds a record.
+// Seek implements store.Seeker. It converts a record number to a position, or the reverse.
 func (s *Store) Seek(ctx context.Context, info *stream.Info, at stream.Seek) (uint64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

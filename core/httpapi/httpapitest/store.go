@@ -77,7 +77,7 @@ func (s *Store) create(c *stream.Command) (stream.Result, error) {
 	return s.drive(c.Name, result.Pending)
 }
 
-// Append appends or closes.
+// Append appends to a stream, closes it, or both.
 func (s *Store) Append(_ context.Context, c *stream.Command) (stream.Result, error) {
 	return s.change("append", c)
 }

@@ -67,7 +67,7 @@ func (c *conn) serveRequests() (fallback bool) {
 }
 
 // next waits for the next request, unless its first bytes have already arrived. Like net/http it skips the line ends
-// that old clients send after the body of a POST.
+// that old clients send after the body of a POST. It returns false if the connection must be closed.
 func (c *conn) next() bool {
 	limit := 0
 	if c.request.target.method == http.MethodPost {

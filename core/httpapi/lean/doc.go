@@ -7,7 +7,7 @@
 // TLS, HTTP/2, chunked bodies, heads that arrive in pieces and live reads reach net/http this way.
 //
 // Invariants:
-//   - the handler sees the same request as from net/http;
+//   - the handler gets the same http.Request that net/http would have built from the client's bytes;
 //   - one goroutine serves the requests of a connection, one after another;
 //   - an idle connection holds no buffer.
 //

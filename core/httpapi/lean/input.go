@@ -18,11 +18,11 @@ type input struct {
 	raw      syscall.RawConn
 	blocks   *buffer.Pool
 	timeout  time.Duration // idle timeout; the actual wait may be up to a quarter longer
-	pacer    *pace.Pacer   // of bodies
-	deadline time.Time     // as set on conn
+	pacer    *pace.Pacer   // sets the deadlines for reading request bodies
+	deadline time.Time     // idle deadline that is set on conn; zero if there is none
 
 	block      []byte // nil, or blockSize bytes
-	start, end int    // of the unconsumed bytes in block
+	start, end int    // block[start:end] holds the unconsumed bytes
 	err        error  // of the last attempt to read
 
 	wait, try func(fd uintptr) bool // callbacks for in.raw.Read, stored to avoid an allocation per call

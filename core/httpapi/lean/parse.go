@@ -75,7 +75,7 @@ func isFastQuery(query string) bool {
 type purpose uint8
 
 const (
-	ordinary purpose = iota // none
+	ordinary purpose = iota // any other header
 	host
 	length
 )
@@ -133,8 +133,8 @@ func parseLength(text string) (n int, ok bool) {
 }
 
 // cutLine splits off the first line of a request head. It returns errFallback if the line ends with LF instead of CRLF,
-// so that net/http handles the request. A request with a CR inside a line also goes to net/http, but parseTarget and
-// parseField check for that.
+// so that net/http handles the request. cutLine does not look for a CR inside the line, because parseTarget and
+// parseField reject such a line.
 func cutLine(head []byte) (line, rest []byte, err error) {
 	end := bytes.IndexByte(head, '\n')
 	switch {

@@ -16,7 +16,7 @@ import (
 // header lines from one request to the next. So if the n-th line equals the n-th line of the previous request, its
 // parsed form is reused.
 type request struct {
-	template *http.Request // template of every request, with the context
+	template *http.Request // copied for each request; holds the connection's context
 	current  http.Request  // passed to the handler
 	header   http.Header
 	url      url.URL

@@ -22,14 +22,14 @@ type response struct {
 	noBody bool // the request was a HEAD
 
 	status   int    // 0 before WriteHeader
-	head     []byte // encoded so far
-	body     []byte // collected so far
+	head     []byte // the status line and headers encoded so far
+	body     []byte // the body bytes that are buffered and not yet sent
 	declared int64  // the handler's Content-Length, or unknown
 	written  int64  // bytes of body that the handler wrote
 	hasDate  bool   // the handler has set Date
 	hasType  bool   // the handler has set Content-Type or Content-Encoding
 
-	sent       bool // the head was written
+	sent       bool // the status line and headers were written to the connection
 	chunked    bool
 	closeAfter bool // the connection is closed after this response
 	err        error
@@ -178,8 +178,8 @@ func (w *response) declare(values []string) {
 }
 
 // encodeRest appends the remaining response headers to w.head, and the empty line that ends them. These are the headers
-// that depend on the body or on the connection. The body so far is w.body followed by p. It is used only to detect the
-// content type.
+// that depend on the body or on the connection. p holds the body bytes that follow w.body, and is needed only to detect
+// the content type.
 func (w *response) encodeRest(p []byte) {
 	switch {
 	case w.declared != unknown:

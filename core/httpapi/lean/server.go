@@ -24,13 +24,15 @@ type Options struct {
 	// longer. Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
-	Pacer *pace.Pacer // of bodies that arrive after their head; default: with pace.Default
+	// Pacer limits how slowly a request body may arrive if it does not come together with the headers. The default
+	// Pacer has the limits of pace.Default.
+	Pacer *pace.Pacer
 
 	Log *slog.Logger // logs panics and misuse by handlers; nil discards
 }
 
-// Server accepts connections from a listener, and serves small HTTP/1.1 requests on them. It passes a connection with
-// any other request to net/http (see Server.Fallback). Its methods may be called concurrently.
+// Server accepts connections from a listener, and serves small HTTP/1.1 requests on them. When any other request
+// arrives, it passes the connection to net/http (see Server.Fallback). Its methods may be called concurrently.
 type Server struct {
 	options  Options
 	log      *slog.Logger
@@ -39,7 +41,7 @@ type Server struct {
 	blocks   buffer.Pool
 	date     date
 
-	ctx      context.Context // of all connections; done at Close
+	ctx      context.Context // parent of every connection's context; Close cancels it
 	cancel   context.CancelFunc
 	draining atomic.Bool
 
@@ -131,7 +133,7 @@ func (s *Server) signalIfEmpty() {
 
 // Shutdown stops accepting and closes each connection when it is idle. Responses in progress get "Connection: close".
 // It returns when all connections are closed, or with ctx's error. It neither closes the listener that Fallback returns
-// nor waits for the connections that were passed to it.
+// nor waits for the connections that were passed to net/http.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	select {

@@ -75,7 +75,8 @@ func checkWildcard(domain string) error {
 		return errors.New("an IP address has no subdomains")
 	}
 	suffix, icann := publicsuffix.PublicSuffix(domain)
-	if listed := icann || strings.Contains(suffix, "."); listed && suffix == domain { // "localhost" and "internal" are not on the public suffix list
+	// PublicSuffix also returns a single label that is not on its list, such as "localhost" or "internal". Allow those.
+	if listed := icann || strings.Contains(suffix, "."); listed && suffix == domain {
 		return fmt.Errorf("anybody can get a subdomain of %s: name your own domain", domain)
 	}
 	return nil
@@ -107,7 +108,7 @@ func NewSet(allowed ...string) Set {
 	return s
 }
 
-// Only returns the set's origin if the set has exactly one and no wildcards.
+// Only returns the set's single origin. ok is false unless the set has exactly one origin and no wildcards.
 func (s Set) Only() (origin string, ok bool) {
 	if len(s.exact) == 1 && len(s.patterns) == 0 {
 		for origin := range s.exact {

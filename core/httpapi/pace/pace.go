@@ -1,8 +1,8 @@
 // Package pace limits how slowly a client may send a request body and read a response.
 //
 // Each kilobyte of a request body must arrive within 30 seconds, and the whole body within ten minutes. So a short body
-// may arrive slowly, over a bad link or from a program that generates it gradually. A long one needs a higher rate to
-// finish in time. Reading a body that is too slow fails with os.ErrDeadlineExceeded.
+// may arrive slowly, over a bad link or from a program that generates it gradually. A long one must exceed that minimum
+// rate to finish in ten minutes. Reading a body that is too slow fails with os.ErrDeadlineExceeded.
 //
 // Pacer.Handler enforces this for any http.Handler. It also limits the time spent discarding a body that the handler
 // did not read. Servers that do not use net/http enforce the limits with a Deadline. A Pacer also limits how many
@@ -30,13 +30,13 @@ import (
 //
 // It also limits how many bodies may be waiting for more bytes at a time, so that clients that send nothing cannot
 // block others. At that limit, the Pacer aborts a body to make room. It picks the client with the most waiting bodies
-// in a sample (see sampleSize), and aborts the one of them that has waited longest.
+// in a sample (see sampleSize), and aborts that client's longest-waiting body.
 type Pacer struct {
 	limits    Limits
 	maxBodies int
 
 	mu      sync.Mutex
-	awaited list.List // of Interrupter, in the order of Await
+	awaited list.List // the Interrupter of each waiting body, longest wait first
 }
 
 // Interrupter is a request body that another goroutine can abort, which makes reads of the body fail. Its methods must
@@ -75,7 +75,7 @@ func (p *Pacer) Await(b Interrupter) *list.Element {
 	return p.awaited.PushBack(b)
 }
 
-// Done ends a wait.
+// Done records that a wait for bytes is over. e is the result of the Await call that began the wait.
 func (p *Pacer) Done(e *list.Element) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -140,8 +140,8 @@ func (d *Deadline) Received(n int) (moved bool) {
 }
 
 // Handler wraps the handler of an http.Server, and limits how slowly clients may send request bodies. Over HTTP/2 it
-// also limits how slowly they may read responses. Over HTTP/1 that is left to the connection, which writes with the
-// function Send.
+// also limits how slowly they may read responses. Over HTTP/1, the connection must limit slow readers itself, by
+// writing with the function Send.
 //
 // A handler may respond before the whole body has arrived. Over HTTP/1, the wrapper then reads and discards the rest of
 // the body before the connection is closed. Closing it at once would cause a TCP reset, and a client that sends its
@@ -156,7 +156,7 @@ func (p *Pacer) Handler(h http.Handler) http.Handler {
 			return
 		}
 		b := p.newBody(w, r)
-		paced := r.WithContext(r.Context()) // a copy, because net/http needs its own Body
+		paced := r.WithContext(r.Context()) // a copy, because net/http still needs the original r.Body
 		paced.Body = b
 		if r.ProtoMajor > 1 {
 			h.ServeHTTP(w, paced)

@@ -29,9 +29,9 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = lean.DefaultIdleTimeout
 
-	// A port at its connection limit closes idle connections to make room for new ones. keepUsed is how long after a
-	// response a connection is exempt from that. The client may be about to reuse the connection, and many clients do
-	// not retry a request that fails because the connection has just been closed.
+	// keepUsed is how long after a response a connection is safe from being closed to make room for a new one, which a
+	// port at its connection limit does to idle connections. The client may be about to reuse the connection, and many
+	// clients do not retry a request that fails because the connection has just been closed.
 	keepUsed = 250 * time.Millisecond
 
 	// adminConnections is the connection limit of the admin port. The port for health checks has the same limit.
@@ -107,7 +107,7 @@ func tooManyConnections() []byte {
 type PublicOptions struct {
 	Handler     http.Handler
 	TLS         *tls.Config // nil for plain TCP
-	Connections func() int  // the current limit
+	Connections func() int  // returns the current limit on open connections
 	HeaderBytes int
 	Lean        bool // serve small requests with package lean, unless there is TLS
 }
@@ -122,7 +122,7 @@ type Public struct {
 	ports    Ports
 	options  PublicOptions
 	pacer    *pace.Pacer
-	front    *lean.Server                   // nil if it is not used
+	front    *lean.Server                   // the fast path; nil with TLS, or if PublicOptions.Lean is false
 	listener atomic.Pointer[conns.Listener] // nil until Open
 }
 

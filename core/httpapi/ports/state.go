@@ -100,9 +100,9 @@ func (s *State) DelayStop(stop context.Context, delay time.Duration) (context.Co
 	}
 }
 
-// WithProbes returns a handler that answers /healthz and /readyz itself, and passes other requests to the given
-// handler. The two probes skip the checks of that handler on purpose: a probe may have any Host header, and its
-// response reveals nothing that needs a credential.
+// WithProbes returns a handler that answers /healthz and /readyz itself, and passes other requests to rest. The two
+// probes deliberately bypass any Host or credential check in rest: a probe may have any Host header, and its response
+// reveals nothing that needs a credential.
 func (s *State) WithProbes(rest http.Handler) http.Handler {
 	mux := probes(func(w http.ResponseWriter, r *http.Request) {
 		why := s.Unready()

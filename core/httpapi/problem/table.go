@@ -49,8 +49,8 @@ func (r Rule) Problem(detail string) Problem {
 	return Problem{Status: r.Status, Code: r.Code, Detail: detail}
 }
 
-// WriteError responds with p, which describes err. It adds WWW-Authenticate to a 401 and Retry-After to a 503. If err
-// comes from an access policy, it may override the values of these headers (see access.Explain).
+// WriteError responds with p, which describes err. It adds WWW-Authenticate to a 401 and Retry-After to a 503. An error
+// from an access policy may carry other values for these headers, which take precedence (see access.Explain).
 func WriteError(w http.ResponseWriter, err error, p Problem) {
 	switch p.Status {
 	case http.StatusUnauthorized:

@@ -7,7 +7,7 @@ import (
 
 // forwarded holds the values that proxies report about a request. Fields that they did not report are empty.
 type forwarded struct {
-	addresses []string // of the client and of the proxies after it
+	addresses []string // the client's address, followed by those of the proxies that relayed the request
 	scheme    string
 	host      string
 }

@@ -205,8 +205,8 @@ const (
 	Later = First + "\n"
 )
 
-// stillOpen is a suffix for SSE event ids. It marks an id that was sent before the client was told of any closure of
-// the stream (see AppendOpenID).
+// stillOpen is a suffix for SSE event ids. It means that when the id was sent, the client had not been told that the
+// stream is closed (see AppendOpenID).
 const stillOpen = ":open"
 
 // AppendOpenID appends a heartbeat to dst: an SSE block that has only an id, and so dispatches no event. The id is the
@@ -214,7 +214,7 @@ const stillOpen = ":open"
 //
 // The suffix matters if the stream is later closed at that offset, and the client reconnects with this id. For an id
 // without the suffix, the server assumes that the client has seen the event that reports the closure. It responds with
-// 204, which stops an EventSource from reconnecting. For an id with the suffix, the server sends that event.
+// 204, which stops an EventSource from reconnecting. For an id with the suffix, the server reports the closure.
 func AppendOpenID(dst []byte, next stream.Offset) []byte {
 	return appendID(dst, next, stillOpen+"\n\n")
 }

@@ -41,7 +41,7 @@ type Conn struct {
 	buffering bool
 	piece     []byte // the slice that Send is passing to net/http; it does not change until Send returns
 	buffered  net.Buffers
-	partial   bool // a write was begun, and WriteWhole has not completed it yet
+	partial   bool // the client may have only part of an SSE event or the like (see WriteWhole)
 }
 
 // New returns a Conn that writes to c.

@@ -31,8 +31,8 @@ func (c *Conn) WriteWhole(p []byte) error {
 	return err
 }
 
-// WriteBegun writes the first bytes of a unit, such as an SSE event, that the next WriteWhole completes. If the
-// connection ends before that, the client gets a TCP reset.
+// WriteBegun writes the first bytes of something that the client must get completely, such as an SSE event. The next
+// WriteWhole writes the rest. If the connection ends before that, the client gets a TCP reset.
 func (c *Conn) WriteBegun(p []byte) error {
 	c.markPartial()
 	_, err := pace.Send(c.Conn, net.Buffers{p})
@@ -47,7 +47,7 @@ func (c *Conn) markPartial() {
 }
 
 func (c *Conn) resetAtEnd(reset bool) {
-	seconds := -1 // the kernel sends its buffer, then a regular end
+	seconds := -1 // on close, the kernel sends the buffered bytes and then a FIN
 	if reset {
 		seconds = 0
 	}
@@ -56,9 +56,9 @@ func (c *Conn) resetAtEnd(reset bool) {
 	}
 }
 
-// Close closes the connection. If a unit, such as an SSE event, has been written only in part, Close closes the TCP
-// connection directly and skips the TLS shutdown. That shutdown would send a close_notify alert, which tells the client
-// that it has received everything.
+// Close closes the connection. If WriteBegun or WriteWhole has left something incomplete, such as an SSE event, Close
+// closes the TCP connection directly and skips the TLS shutdown. That shutdown would send a close_notify alert, which
+// tells the client that it has received everything.
 func (c *Conn) Close() error {
 	if c.partial {
 		return innermost(c.Conn).Close()

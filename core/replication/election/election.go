@@ -6,7 +6,8 @@
 //   - A member is silent (Suspect), as reported by the failure detector, or by the first group whose heartbeat timer
 //     expired. Other members must confirm the silence first, because this node may be the one that was paused or
 //     partitioned, and must not depose a leader that all others follow.
-//   - This node has started, and knows no leader of some groups. Other members are asked in the same way.
+//   - This node has started, and knows no leader of some groups. Here too, other members must first confirm that they
+//     do not hear from a leader.
 //
 // An election is safe at any time. A needless one causes a short pause, but never loses an acknowledged write.
 //
@@ -76,8 +77,8 @@ func (e *Elections) Run(ctx context.Context) {
 			for id := range e.silent.Take() {
 				// One group has not heard from this leader for the whole election timeout. The leader sends each
 				// group's heartbeats at a different moment, so its other groups may have heard from it up to one
-				// heartbeat interval (e.Contact) more recently. Require that much less silence, so that those groups
-				// get a new leader too.
+				// heartbeat interval (e.Contact) more recently. Subtract that interval from the required silence, so
+				// that those groups get a new leader too.
 				e.Suspect(ctx, id, e.Timeout-e.Contact)
 			}
 		case <-ctx.Done():
@@ -118,8 +119,8 @@ type Failure struct {
 }
 
 const (
-	// turnTimeout limits a node's turn to campaign (see Failure.Elect). The turn ends once this much time passes in
-	// which none of the groups elects a leader.
+	// turnTimeout limits a node's turn to campaign (see Failure.Elect). The turn ends when no group has elected a
+	// leader for this long.
 	turnTimeout = 200 * time.Millisecond
 	// maxCampaigns limits a node's concurrent elections, because each one causes a disk write on every voter.
 	maxCampaigns = 64
@@ -130,7 +131,7 @@ const (
 //
 // The surviving voters of a group campaign in turns, which avoids split votes. Their order differs by group, which
 // spreads the leaderships over the nodes. A turn has no fixed length, because elections are slow when many run at once
-// or the host is overloaded. Instead, a turn ends once turnTimeout passes in which no group elects a leader.
+// or the host is overloaded. Instead, a turn ends when no group has elected a leader for turnTimeout.
 //
 // If only two voters survive, the one whose log is behind cannot win. If that voter campaigns first, the other voter
 // does not wait for its own turn. It campaigns as soon as it gets the vote request.
@@ -211,7 +212,7 @@ func (f Failure) await(ctx context.Context, list []candidate) []candidate {
 	return left
 }
 
-// leaderless returns the candidates whose groups have no leader.
+// leaderless returns the candidates whose groups still need a new leader (see Failure.affects).
 func (f Failure) leaderless(list []candidate) []candidate {
 	return slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return !f.affects(c) })
 }

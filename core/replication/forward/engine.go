@@ -17,8 +17,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Engine is a group.Engine that forwards Propose and Confirm to the group's leader. All other methods use this
-// node's own replica.
+// Engine is a group.Engine that forwards Propose and Confirm to the group's leader. The other methods of
+// group.Engine use this node's own replica.
 type Engine struct {
 	Local
 	sender
@@ -250,8 +250,8 @@ const (
 	hedgeDelay = 20 * time.Millisecond
 )
 
-// startWatch starts timing the call that sends the batch c, so that onTimer notices if the call is slow. It returns the
-// context to use for the call.
+// startWatch starts timing the call that sends c, a batch of read-index requests, so that onTimer notices if the call
+// is slow. It returns the context to use for the call.
 func (b *requestQueue) startWatch(c *batch) context.Context {
 	b.current, b.began = c, time.Now()
 	if b.silentSince.IsZero() {
@@ -319,7 +319,7 @@ type Stats struct {
 	Done     stats.Counter // the leader applied the command, even if the state machine refused it
 	NoLeader stats.Counter // the target was unreachable or not the leader
 	Unknown  stats.Counter // the outcome is unknown
-	Refused  stats.Counter // the leader rejected it for another reason, such as overload or shutdown
+	Refused  stats.Counter // the leader rejected the command for another reason, such as overload or shutdown
 	Repeated stats.Counter // retries of a command, whether it went to this node's engine or to another node
 }
 

@@ -79,8 +79,8 @@ func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
 	return payloads
 }
 
-// Hears asks the given peer, for each of the groups, whether it has heard from the group's leader within the given
-// duration.
+// Hears asks the given peer, for each of the groups, whether the peer is the group's leader or has heard from the
+// leader within the given duration.
 func Hears(ctx context.Context, calls rpc.Caller, peer string, within time.Duration, groups []uint32) ([]bool, error) {
 	payload := binary.LittleEndian.AppendUint32(nil, uint32(within.Milliseconds()))
 	for _, id := range groups {

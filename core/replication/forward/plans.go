@@ -21,7 +21,7 @@ import (
 type Plans struct {
 	calls  rpc.Caller
 	method rpc.Method // rpc.Plan, or rpc.List
-	lists  *Plans     // the sender for rpc.List; nil in that sender itself
+	lists  *Plans     // a second Plans, which batches the rpc.List calls; nil if method is rpc.List
 
 	count PlanStats
 
@@ -108,7 +108,7 @@ type planQueue struct {
 	mu     sync.Mutex
 	next   *planBatch // the batch that accepts new queries; nil while none waits
 	active *planBatch // the batch being gathered or in flight, which later batches wait for; may be nil
-	last   *planBatch // the batch sent last; kept so that join can reuse its responses (about planBytes)
+	last   *planBatch // the batch sent last, whose responses join may reuse; they keep about planBytes in memory
 }
 
 // planBatch is a set of queries that are sent in one call.
@@ -321,7 +321,7 @@ func (s *Server) plan(ctx context.Context, q *groupQuery) []byte {
 	if unanswered(err) {
 		endSpan(span, err)
 	} else {
-		endSpan(span, nil) // a refusal, such as a missing stream, is not an error of the span
+		endSpan(span, nil) // a refusal, such as for a missing stream, does not mark the span as failed
 	}
 	if err != nil {
 		return encodeOutcome(&stream.Result{}, err)

@@ -2,8 +2,9 @@
 // one hop to the leader.
 //
 // It owns the engine that a node's requests go through, the calls between nodes, and their encoding
-// (docs/internals/formats/forward.md). A write is forwarded as a command, which the leader timestamps, admits and
-// proposes. A read asks the leader for its read index, and is served from the local replica once that has caught up.
+// (docs/internals/formats/forward.md). A write is forwarded as a command. The leader checks that it can accept the
+// command, and then timestamps and proposes it. A read asks the leader for the read index, and is served from the local
+// replica once the replica has applied that index.
 // For a group without a local replica (Remote), the leader returns a read plan, and this node builds the page.
 //
 // The errors listed in wire.go can be tested with errors.Is even if another node returned them.
@@ -11,8 +12,8 @@
 // Invariants:
 //   - the node that receives a call serves or rejects it, and never forwards it again;
 //   - a command with an unknown outcome is resent only if the group would detect the duplicate;
-//   - no request waits for a leader after its context has ended, except that a read notices the end up to 20 ms late
-//     (hedgeDelay).
+//   - no request waits for a leader after its context has ended, except that a read may keep waiting for up to
+//     20 ms (hedgeDelay).
 //
 // The package knows nothing about elections, the transport of calls, or HTTP.
 package forward
@@ -58,7 +59,7 @@ type Progress interface {
 	// carry the commit index to the followers.
 	Idle(p group.Position) bool
 	// Advance tells a follower's Raft that the leader has committed its log up to p.Commit. Raft commits that far only
-	// if its own log has the same entry at that index, and it knows of no later term than p.Term.
+	// if the follower's entry at p.Commit has the term p.Term, and the follower knows of no later term.
 	Advance(leader string, p group.Position)
 	// Applied returns the log index of the last command that this replica has applied.
 	Applied() uint64

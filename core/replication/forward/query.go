@@ -21,17 +21,16 @@ type Query struct {
 	// ID selects an incarnation of the stream, even if the stream has since been deleted or its name reused. 0 selects
 	// the current incarnation.
 	//
-	// If Renew is set, the query renews the TTL of the incarnation that ID selects. Set it when a client reads the
-	// stream itself. Do not set it when a client reads a fork, and the query only fetches inherited bytes from its
-	// source.
+	// If Renew is set, the query renews the TTL of the incarnation that ID selects. Set Renew when a client reads the
+	// stream itself. Do not set it when the query only fetches bytes that a fork inherits from the stream.
 	ID    uint64
 	Renew bool
 	// RecordEnd changes the query to a lookup: at which position does the record that contains the byte at From end?
 	// The response has that position in Plan.From.
 	RecordEnd bool
 	// Cold requests a read plan that lists only locations in cold objects, and carries no stream data. The plan ends
-	// before the first unflushed byte. If From is near the tail, it ends before the first byte that is in memory, even
-	// a flushed one, because getting that byte from the answering node is faster.
+	// before the first unflushed byte. If From is near the tail, the plan ends before the first byte that is in memory,
+	// even a flushed one, because the answering node serves that byte faster than the object store does.
 	Cold bool
 	// Seek turns the query into a lookup. The query then passes its argument in Max, and gets the result in Plan.From:
 	//   - SeekRecord takes a record number, and returns the byte position of that record.
@@ -63,9 +62,9 @@ type List struct {
 	Group    uint32      `json:"group"`
 	Prefix   string      `json:"prefix"`          // prefix of the stream names or metadata keys
 	First    stream.Name `json:"first"`           // the smallest name to list, for pagination
-	Limit    int         `json:"limit,omitempty"` // number of streams wanted; 0 for a full response. Earlier releases ignore it
+	Limit    int         `json:"limit,omitempty"` // streams wanted; 0 for the maximum. Earlier releases ignore it
 	Metadata bool        `json:"metadata,omitempty"`
-	Home     string      `json:"home,omitempty"`   // the key whose slot decides the metadata entries' group; see slot.Home
+	Home     string      `json:"home,omitempty"`   // hashed to find the group of the metadata entries; see slot.Home
 	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
 	// Leftovers and ForksOf select two special listings that are used while a bucket is being deleted. Set one of these

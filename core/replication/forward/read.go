@@ -146,7 +146,7 @@ type skew struct {
 }
 
 // recordSkew replaces the stored clock difference with the new measurement s. If the stored one was measured against
-// the leader of a later term, s is outdated and is ignored.
+// the leader of a later term than s.term, s is outdated and is ignored.
 func (e *Engine) recordSkew(s skew) {
 	for {
 		known := e.skew.Load()
@@ -242,8 +242,8 @@ func (r *ReadIndex) Verify(ctx context.Context, id uint32, term uint64, others [
 // With more voters, a leader answers a follower only after further voters have confirmed its term. A shared queue could
 // then deadlock, because a queue has only one call in flight. Suppose that nodes A and B lead different groups, and
 // each has sent the other a request as a follower. To answer, A needs a confirmation from B, and B needs one from A.
-// But each would queue its request for the confirmation behind its own unanswered request. So with more than three
-// voters, confirmations use a separate queue.
+// But on each node, the request for that confirmation would wait behind the unanswered request that the node sent as a
+// follower. So with more than three voters, confirmations use a separate queue.
 func verifyQueue(others []string, turn int) queueKey {
 	return queueKey{peer: others[turn], vote: len(others) > 2}
 }

@@ -66,9 +66,9 @@ func (r *ReadIndex) queueFor(to queueKey) *requestQueue {
 // ask queues a read-index request for the group id. The request is sent with the next batch of the queue "to".
 func (r *ReadIndex) ask(to queueKey, id uint32) pending { return r.queueFor(to).ask(id) }
 
-// ReadIndex answers rpc.ReadIndex, which carries requests for one or more groups. For a group that this node leads, it
-// can respond at once if it and the sender make up a majority. Otherwise it first asks other voters to confirm its
-// leadership. It asks for all such groups concurrently.
+// ReadIndex answers rpc.ReadIndex, which carries requests for one or more groups. For a group that this node leads,
+// the response is immediate if this node and the sender make up a majority. Otherwise this node first asks other voters
+// to confirm its leadership. The confirmations for different groups run concurrently.
 func (s *Server) ReadIndex(ctx context.Context, from string, payload []byte) ([]byte, error) {
 	if len(payload)%requestBytes != 0 {
 		return nil, errWire
@@ -130,7 +130,7 @@ func (s *Server) answerWithQuorum(ctx context.Context, from string, encodedReque
 }
 
 // request is a read-index request about one group. It carries the newest term that the sender knows of, which proves
-// that the sender has not voted in a later term. If the receiver is the leader of that term, it can therefore count the
+// that the sender has not voted in a later term. A receiver that leads in the request's term can therefore count the
 // sender towards the majority that confirms the leadership.
 type request struct {
 	group uint32
@@ -184,7 +184,7 @@ type requestQueue struct {
 	*ReadIndex
 	peer       string
 	created    time.Time
-	avoidUntil atomic.Int64 // Verify prefers other nodes until this time, in nanoseconds since the creation
+	avoidUntil atomic.Int64 // Verify prefers other nodes until this time, in nanoseconds after created
 
 	mu       sync.Mutex
 	next     *batch // nil while no request waits
@@ -301,7 +301,7 @@ func (b *requestQueue) finish(c *batch) {
 		close(c.doneOrLate)
 	}
 	if b.slow {
-		b.stopTimer() // it is set for this call's callTimeout, but the next call needs it after hedgeDelay
+		b.stopTimer() // the timer is set to fire at callTimeout, but for the next call it must fire at hedgeDelay
 	}
 }
 

@@ -102,8 +102,8 @@ func unanswered(err error) bool {
 // returns true, normally after a pause. It skips the pause if the node rejected the request because another node has
 // taken over as the leader.
 //
-// askLeader stops retrying after retryTimeout. The first attempt counts towards that time, because even that attempt
-// may wait a long time for an election.
+// askLeader stops retrying after retryTimeout. The timeout starts before the first attempt, because even the first
+// attempt may wait a long time for an election.
 func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bool, ask func(leader string) (T, error)) (answer T, err error) {
 	waited, redirected := retries{end: time.Now().Add(retryTimeout)}, false
 	for {

@@ -87,8 +87,8 @@ func (b *Backlog) beginCheckpoint() {
 	b.cutIndex = b.applied
 }
 
-// Checkpointed records that the checkpoint that the last call of Replica.Cut began is now complete in the object store.
-// It removes the changes that the checkpoint includes from the backlog.
+// Checkpointed records that the checkpoint begun by the last Replica.Cut is now complete in the object store. The
+// changes in that checkpoint leave the backlog.
 //
 // index is the log index in the checkpoint's root. It can be lower than b.cutIndex, for example if the caller found
 // nothing new to write and kept the previous root. The changes up to b.cutIndex count as checkpointed even then.
@@ -99,8 +99,8 @@ func (b *Backlog) Checkpointed(index uint64) {
 	b.advance(StorePosition{Index: max(index, b.cutIndex)})
 }
 
-// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If it has, a
-// missing root in the object store means that the root was lost, and not that none has been written yet.
+// HasCheckpointed reports whether this process has completed a checkpoint of the group (see Checkpointed). If so, the
+// group's root has been written, so a root that is missing from the object store must have been lost.
 func (b *Backlog) HasCheckpointed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -89,8 +89,8 @@ func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result
 	return p.result, p.err
 }
 
-// Close refuses new proposals and returns when all accepted ones have their answer. It may
-// be called more than once.
+// Close makes the batcher refuse new proposals, and waits until all accepted ones have an outcome. It may be called
+// more than once.
 func (b *Batcher) Close() {
 	b.mu.Lock()
 	if !b.closed && !b.busy {

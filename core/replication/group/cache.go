@@ -82,7 +82,7 @@ func (c *Cache) Load(m *stream.Machine) (load float64) {
 // signaled in each of these cases:
 //   - The cache is full.
 //   - Since the last call of Rest, the number of entries has grown by a quarter of its limit.
-//   - Since the last call of Rest, the extra bytes of large entries have grown by a quarter of their limit.
+//   - Since the last call of Rest, the excess bytes (see Cache) have grown by a quarter of their limit.
 //   - Wake is called.
 func (c *Cache) Woken() <-chan struct{} { return c.wake }
 
@@ -179,8 +179,8 @@ func (r *Replica) Fetch(name stream.Name) error {
 // Due returns up to limit streams for which the leader should now propose a stream.OpExpire, for example because they
 // have expired or their grace period has ended. It also returns the time at which to call Due again.
 //
-// stream.Machine.Due, which makes the selection, sees only cached streams. So Due first loads the entries of such
-// streams from the stream index.
+// stream.Machine.Due, which makes the selection, sees only cached streams. So this method first loads the entries of
+// the due streams from the stream index.
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {
@@ -195,8 +195,8 @@ func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int6
 	return due, next
 }
 
-// Spill moves the entries of idle streams from memory to the stream index. The replica keeps serving meanwhile. If its
-// state is replaced, split or repaired during the spill, Spill starts over. Calls must not overlap.
+// Spill moves the entries of idle streams from memory to the stream index. The replica keeps serving meanwhile. If the
+// replica's state is replaced, split or repaired during the spill, Spill starts over. Calls must not overlap.
 func (r *Replica) Spill(o stream.SpillOptions) error {
 	for {
 		var spill *stream.Spill

@@ -75,6 +75,6 @@ type Engine interface {
 // ReadIndex and not for Commit, because such an entry never advances a replica's applied index.
 type Position struct {
 	Term      uint64
-	Commit    uint64 // index of the last committed entry, which is of this term
+	Commit    uint64 // index of the last committed entry; that entry's term is Term
 	ReadIndex uint64 // index of the last committed entry with commands
 }

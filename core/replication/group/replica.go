@@ -27,7 +27,7 @@ type Observer interface {
 // goroutines may read.
 type Replica struct {
 	observer     Observer
-	initialSlots slot.Share // the group's slots, used if its replicated state records none
+	initialSlots slot.Share // the slots that the group owns, unless the replicated state records its slots
 
 	mu         sync.RWMutex
 	machine    *stream.Machine
@@ -89,8 +89,8 @@ func (r *Replica) Child() *stream.Child { return r.half.Load() }
 // Level returns the group's feature version. It never blocks.
 func (r *Replica) Level() uint64 { return uint64(r.level.Load()) }
 
-// count updates the fields of r that are read without the lock. It copies from the machine: the numbers of streams, the
-// cache usage, the feature version, and the initial state of a split's child.
+// count copies values from the machine to the fields of r that are read without the lock: the numbers of streams and of
+// expired streams, the cache usage, the feature version, and the initial state of a split's child.
 func (r *Replica) count() {
 	publish(&r.streams, r.machine.Streams())
 	publish(&r.expired, r.machine.Expired())

@@ -31,10 +31,10 @@ func (c *Elections) record(state raft.RaftState) {
 // Elections returns the current counts. It may be called at any time.
 func (e *Engine) Elections() Elections { return stats.Snapshot(e.options.Elections) }
 
-// Compete speeds up an election in which only two voters survive. If the other voter's log is behind this node's, this
-// node refuses to vote for it, so only this node can win. There is then no point in waiting for the other voter's
-// campaign to time out. After a call of Compete, this node therefore campaigns as soon as it gets a vote request from
-// such a voter. Call the returned function to turn that off.
+// Compete speeds up an election in which only two voters survive. If the other voter's log is behind this node's, only
+// this node can win, because it refuses the other voter its vote. There is then no point in waiting for the other
+// voter's campaign to time out. After a call of Compete, this node therefore campaigns as soon as it gets a vote request
+// from such a voter. The returned function ends this behaviour.
 func (e *Engine) Compete() (end func()) {
 	e.competing.Add(1)
 	e.counterCampaign(e.raft.CurrentTerm()) // the vote request may have arrived before this call
@@ -98,9 +98,9 @@ type atomicStore interface {
 //
 //   - Raft stores a vote's term and its candidate in two calls. voteStore writes them together, because the new term
 //     with the previous candidate would be a vote for a node whose log was never compared.
-//   - Earlier releases did not write the two together, so a crash may have left such a false vote on disk. If its
-//     candidate then asked for a vote, Raft would repeat the stored vote without comparing logs. voteStore compares the
-//     logs in that case too (see Get).
+//   - Earlier releases did not write the two together, so a crash may have left such a false vote on disk. If the
+//     node named in that vote then asked for a vote, Raft would repeat the stored vote without comparing logs.
+//     voteStore compares the logs in that case too (see Get).
 //   - A replica that has dropped acknowledged entries votes only for candidates that have them (Engine.mayVote).
 //   - Raft handles heartbeats outside its main loop. If a heartbeat races with the start of a campaign, Raft could
 //     overwrite the campaign's term with the leader's earlier one. voteStore never lowers the stored term, and allows

@@ -201,7 +201,7 @@ func (e *Engine) compactMemoryLog(log *memoryLog) {
 //   - Close calls Quit, because Raft's shutdown waits for all requests to return.
 type waitingTransport interface {
 	Reaches(node string) bool
-	Quit() // unblocks waiting requests, and fails all further requests of a leader
+	Quit() // unblocks waiting requests, and fails all further requests that this node sends as the leader
 }
 
 // Close implements group.Engine. It waits for proposals and barriers in flight before it shuts Raft down, because
@@ -336,8 +336,8 @@ func (e *Engine) OnlyVoter() bool {
 	return f.Error() == nil && onlyServer(f.Configuration(), e.options.NodeID)
 }
 
-// bootstrap writes the initial configuration entry of a group that has no state yet. If a crash interrupts it, the
-// next start repeats all of it.
+// bootstrap writes the initial configuration entry of a group that has no state yet. If a crash interrupts the
+// bootstrap, the next start repeats all of its writes (see bootstrapStore).
 func (e *Engine) bootstrap(config *raft.Config) error {
 	o := &e.options
 	if len(o.Bootstrap) == 0 {
@@ -363,8 +363,8 @@ func (e *Engine) bootstrap(config *raft.Config) error {
 
 // bootstrapStore is a stable store that reports a stored term of 1 as 0. To create a group, Raft first stores term 1
 // and then the initial configuration entry. After a crash between the two writes, Raft would see the term and consider
-// the group created, although it has no voters. Hiding the term makes Raft repeat both writes. It loses no vote,
-// because the first election is for term 2.
+// the group created, although it has no voters. Hiding the term makes Raft repeat both writes. No vote can have been
+// cast in the hidden term, because the first election is for term 2.
 type bootstrapStore struct{ raft.StableStore }
 
 const bootstrapTerm = 1

@@ -116,9 +116,10 @@ func (e *Engine) loadChildState() (*decoder, error) {
 //   - This node has a snapshot of the group.
 //   - This node has dropped an earlier replica of the group.
 //
-// The last case occurs if the parent group calls Options.Split again after a restart, although this node has since left
-// the child. The initial state still lists this node as a voter. If several former voters started from it, they could
-// form a majority of that old configuration, and elect a second leader. So the node must not recreate its replica.
+// The last case occurs if the parent group calls Options.Split again after a restart, although this node has since been
+// removed from the child group. The initial state still lists this node as a voter. If several former voters started
+// from that state, they could form a majority of the old configuration, and elect a second leader. So the node must not
+// recreate its replica.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {
 		return true, nil
@@ -134,8 +135,8 @@ func (o *Options) childStateOutdated() (bool, error) {
 // entry in the parent's log, which is where the child's log starts.
 //
 // The function LogEnd needs this value until the child stores its first snapshot. Until then, the child may have
-// neither log entries nor a snapshot on disk. Yet this node already tells the child's leader that its log reaches the
-// split's index. If LogEnd reported a lower index after a restart, that would look like a disk rollback.
+// neither log entries nor a snapshot on disk. Yet this node already tells the child's leader that the local log reaches
+// the split's index. If LogEnd reported a lower index after a restart, that would look like a disk rollback.
 const firstKey = "First"
 
 // raiseTerm sets the current term in the stable store to the given term, unless the stored term is already at least as

@@ -70,7 +70,7 @@ func (l *leadership) follow(notify <-chan bool, e *Engine) {
 // term in which the node may serve as the leader, or 0 if it may not.
 //
 // If this node was elected, servingTerm first commits a barrier, and then the command from Options.FirstCommand. If the
-// term changes meanwhile, it returns 0. It need not retry, because Raft sends another notification about that change.
+// term changes meanwhile, it returns 0. No retry is needed, because Raft sends another notification about that change.
 func (e *Engine) servingTerm(elected bool) uint64 {
 	r := e.raft
 	term := r.CurrentTerm()
@@ -159,7 +159,7 @@ func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-cha
 // Start tells Options.FirstCommand where in the log a new leader's term begins.
 type Start struct {
 	Term    uint64
-	Applied uint64 // index of the last command before this leadership
+	Applied uint64 // index of the last command that was committed under an earlier leadership
 	Index   uint64 // index that the leader's first command gets, unless a membership change precedes it
 }
 
@@ -193,7 +193,9 @@ func (e *Engine) tryFirst(term uint64) error {
 	start := Start{Term: term, Applied: e.Applied(), Index: e.raft.LastIndex() + 1}
 	var c *stream.Command
 	e.replica.View(func(m *stream.Machine) { c = e.options.FirstCommand(m, start) })
-	if !e.isCurrentIn(term) { // the command would record, on every replica, that the log ends too early
+	// If c was built from a state that lacks committed entries, every replica would record a lineage in which the
+	// previous leadership's span of the log ends too early.
+	if !e.isCurrentIn(term) {
 		return group.ErrNoLeader
 	}
 	return e.raft.Apply(stream.AppendToBatch(stream.BeginBatch(nil), c), 0).Error()
@@ -210,7 +212,7 @@ type knownLeader struct {
 	id      string
 	changed chan struct{} // closed when the id field is no longer current
 	last    string        // the most recent leader; unlike id, it is kept while there is none
-	next    chan struct{} // closed when a node other than the one in the field last becomes the leader
+	next    chan struct{} // closed when the leader changes to a node other than knownLeader.last
 }
 
 func newLeaderTracker() *leaderTracker {

@@ -23,7 +23,7 @@ import (
 // such table, which raises the table's reference count. Closing the engine does not release the tables, because the
 // snapshots stay on disk.
 type snapshotTables struct {
-	committing iolock.Mutex // serializes commit, so that if an id is reused, its recorded tables match the file
+	committing iolock.Mutex // serializes commit, so that tables[id] matches the snapshot file even if id is reused
 
 	mu     sync.Mutex
 	tables map[string][]stream.Table // by snapshot id; the key "" stands for the snapshot loaded at startup
@@ -121,7 +121,9 @@ func (e *Engine) Replaced() (bytes int64) {
 	replaced := slices.Clone(e.snapshotTables.newest)
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
-		if m.Child() != nil || m.Err() != nil { // a new snapshot would free nothing: it would keep the tables, or fail
+		// A new snapshot frees nothing while the state of a split's child keeps the tables, and fails if the index is
+		// damaged.
+		if m.Child() != nil || m.Err() != nil {
 			replaced = nil
 		}
 		m.EachTable(func(used stream.Table, _ int) {

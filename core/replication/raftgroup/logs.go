@@ -59,7 +59,7 @@ const memoryLogBytes = 1 << 20
 
 // memoryLog is an in-memory log store and stable store. To keep the log short, it requests a snapshot when the log is
 // larger than both the last snapshot and memoryLogBytes. This rule has two effects:
-//   - Beyond memoryLogBytes, the log uses at most about as much memory as the state.
+//   - The log uses at most about as much memory as the group's state, or memoryLogBytes if that is more.
 //   - The total cost of snapshots is proportional to the bytes appended. Between two snapshots, the log grows by at
 //     least the size of the earlier snapshot.
 type memoryLog struct {
@@ -108,9 +108,9 @@ func (l *memoryLog) DeleteRange(from, to uint64) error {
 }
 
 // newcomerLog is a log store that makes it safe for an empty replica to vote. The replica may be empty because the
-// node's disk was replaced, and the node may have acknowledged entries on the old disk. Without those entries, it could
-// vote for a candidate that lacks them too. So it must vote only for candidates whose log reaches the current leader's
-// last index (see recordLeaderLogEnd).
+// node's disk was replaced, and the node may have acknowledged entries on the old disk. Having lost those entries, the
+// replica could vote for a candidate that lacks them too. So the replica must vote only for candidates whose log
+// reaches the current leader's last index (see recordLeaderLogEnd).
 //
 // newcomerLog learns that index before the replica receives any entry:
 //  1. A leader's first request to a new follower names the leader's last entry as the previous entry (see nextIndex in
@@ -154,7 +154,7 @@ func (e *Engine) recordLeaderLogEnd(index uint64) {
 	if err = errors.Join(err, failed, unstored, unknown); err == nil {
 		at := e.releasedEnd().max(End{term, index})
 		err = setReleased(e.options.Stable, at)
-		e.released.Store(&at) // only after the write: LogEnd reports it, so it must survive a restart
+		e.released.Store(&at) // after the write, because a position that LogEnd reports must survive a restart
 	}
 	if err != nil {
 		e.options.OnFatal(fmt.Errorf("group %d: an empty replica cannot note where its leader's log ends: %w", e.options.Group, err))
@@ -178,8 +178,8 @@ func (e *Engine) logs(base raft.Log) monotonicLog {
 }
 
 // progressLog is a log store that remembers the term and index of the newest entry with commands. Engine.Position
-// computes the read index from them. They are recorded before the entry is written to the log, so they are always
-// available once the entry is committed.
+// computes the read index from these two numbers. They are recorded before the entry is written to the log, so they are
+// always available once the entry is committed.
 //
 // Raft's commit index cannot serve as the read index, because it may refer to an entry without commands. Such an entry
 // never advances the applied index, so a reader could wait for it forever.

@@ -39,9 +39,10 @@ type machine struct {
 	//
 	// Until seen reaches ahead, the machine takes no snapshot.
 	ahead, seen uint64
-	// While a repair keeps failing, the machine drops committed entries instead of applying them. It recovers only by
-	// getting a state that includes those entries. dropped is the index of the last dropped entry, or 0 if there is
-	// none. retry limits the rate of further repair attempts.
+	// While a repair keeps failing, the machine drops committed entries instead of applying them. It recovers only when
+	// its state is replaced by one that includes those entries.
+	//   - dropped is the index of the last dropped entry, or 0 if there is none.
+	//   - retry limits the rate of further repair attempts.
 	dropped uint64
 	retry   backoff.Gate
 }
@@ -300,7 +301,7 @@ func (r *decoder) finish(cause error) error {
 // current processors.
 type Digest struct {
 	Applied uint64 // index of the newest command in the state
-	Bytes   int64  // length of the hashed data, which is the group's snapshot
+	Bytes   int64  // length of the hashed data, which is the state in its portable snapshot form
 	Sum     [sha256.Size]byte
 }
 

@@ -80,8 +80,8 @@ func (e *Engine) Remove(ctx context.Context, id string) error {
 //
 // After a failed transfer, Transfer does not try the same target again in the same term. The reason is that Raft may
 // still have a request of the failed transfer queued for that target (see Raft.leadershipTransfer). A second transfer
-// would block behind that request, and this node could not serve meanwhile. If the node lost its leadership in that
-// time, the transfer would block forever. A new term discards the queued request.
+// would block behind that request, and this node could not serve meanwhile. If this node lost its leadership during the
+// wait, the second transfer would block forever. A new term discards the queued request.
 //
 // So a retry for the same target takes two calls of Transfer. The first call only starts a new term, and returns an
 // error. The second call transfers the leadership.
@@ -205,7 +205,7 @@ func (e *Engine) newestVoters() *voters {
 // voters holds the voters of a Raft configuration other than this node, and how many of them are needed for a majority
 // (see Engine.quorum). The engine caches these values, because every linearizable read needs them.
 type voters struct {
-	servers []raft.Server // the configuration that it was computed from
+	servers []raft.Server // the configuration from which the other fields were computed
 	others  []string
 	need    int
 	self    bool // this node is a voter

@@ -182,8 +182,8 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	return n, nil
 }
 
-// Timers holds the Raft timeouts of a group. The values that this package chooses are a second or more for elections
-// (see TimersFor), because an overloaded host would miss shorter ones and start needless elections.
+// Timers holds the Raft timeouts of a group. This package chooses heartbeat and election timeouts of a second or more
+// (see TimersFor), because an overloaded host would exceed shorter ones and start needless elections.
 type Timers struct {
 	Heartbeat time.Duration // time without a leader's message until a follower campaigns
 	Election  time.Duration
@@ -216,9 +216,9 @@ const heartbeatPerGroup = 10 * time.Millisecond
 // matter when they started: a follower with short timers would time out between the heartbeats of a leader with long
 // timers.
 //
-// So the timers do not grow with splits, and each split adds heartbeats. A node still gets few of them, because groups
-// are split for one of two reasons. Either the cluster has grown, and the groups are spread over more nodes. Or the
-// groups are so large that each node has only a few.
+// So the timers do not grow with splits, and each split adds heartbeats. Each node still gets few heartbeats, because
+// groups are split for one of two reasons. Either the cluster has grown, and the groups are spread over more nodes. Or
+// the groups are so large that each node holds only a few groups.
 func TimersFor(groups int) Timers {
 	heartbeat := max(1200*time.Millisecond, time.Duration(groups)*heartbeatPerGroup)
 	return Timers{

@@ -108,7 +108,7 @@ func (e *Engine) Applied() uint64 { return e.progress.get() }
 //   - begun is the last entry that this node has begun to apply. The observer may have received the events of entries
 //     in (applied, begun], but none of later entries.
 func (e *Engine) Published() (restored, begun, applied uint64) {
-	applied = e.progress.get() // read first, so that if a snapshot set this index, restored includes that snapshot
+	applied = e.progress.get() // read before restored, so that restored is never older than a snapshot that set applied
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
 }
 
@@ -209,8 +209,9 @@ type Verify func(ctx context.Context, term uint64, others []string, need int) er
 // the state is current, because this node applies entries before it acknowledges them.
 //
 // With several voters, Confirm takes two steps:
-//  1. A majority must confirm, after the call began, that it is still in this node's term. That rules out a later
-//     leader, because a majority that had elected one would overlap with the confirming majority.
+//  1. A majority of the voters must confirm, after the call began, that they know of no later term than this node's.
+//     That rules out a later leader, because a majority that had elected one would overlap with the confirming
+//     majority.
 //  2. This node waits until it has applied its own read index. A follower may have applied an entry before the leader
 //     did, and may have shown it to a reader already.
 func (e *Engine) Confirm(ctx context.Context) error {

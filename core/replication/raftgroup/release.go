@@ -29,10 +29,9 @@ func (e End) max(o End) End {
 // releasedKey is the key of the release position in Raft's stable store, next to Raft's own keys.
 const releasedKey = "Released"
 
-// Release durably records that the node is dropping this replica, by storing a release position. The argument comes
-// from MayRelease. Release stores either the argument or the replica's last entry, whichever is later. If the node
-// opens a new replica on the same stores, that replica does not vote for a candidate whose log ends before the release
-// position.
+// Release durably records that the node is dropping this replica, by storing a release position. That is the argument,
+// which comes from the leader's MayRelease, or the replica's last entry if that is later. A replica of the group that
+// the node opens afterwards on this stable store does not vote for a candidate whose log ends before that position.
 //
 // After Release, the caller deletes the log and the snapshots. It must keep the stable store, including Raft's term and
 // vote.
@@ -141,9 +140,9 @@ func (e *Engine) Ready() error {
 // releasedEnd returns the release position, or the zero End if there is none. The position is loaded from the stable
 // store at startup.
 //
-// An empty replica also records one when a leader first contacts it: the end of that leader's log. The node may have
-// lost its disk, and with it entries that it had acknowledged. So it must not vote for a candidate whose log ends
-// earlier (see recordLeaderLogEnd).
+// When a leader first contacts an empty replica, the end of that leader's log also becomes the release position (see
+// recordLeaderLogEnd). The replica may be empty because a lost disk took entries that this node had acknowledged. So
+// the node must not vote for a candidate whose log ends before that leader's did.
 func (e *Engine) releasedEnd() (at End) {
 	if p := e.released.Load(); p != nil {
 		at = *p
@@ -152,8 +151,8 @@ func (e *Engine) releasedEnd() (at End) {
 }
 
 // openVoteStore returns the stable store for Raft, and loads the release position if there is one. If the stored term
-// is below that position's term, openVoteStore raises it. Raft then rejects leaders of earlier terms, which may not
-// know that this node has dropped its replica.
+// is below that position's term, openVoteStore raises the stored term to match. Raft then rejects leaders of earlier
+// terms, which may not know that this node has dropped its replica.
 func (e *Engine) openVoteStore() (*voteStore, error) {
 	stable := e.options.Stable
 	at, err := releasedAt(stable)
@@ -252,9 +251,9 @@ func diverges(logs raft.LogStore, committed raft.Log) (bool, error) {
 	if !errors.Is(err, raft.ErrLogNotFound) {
 		return err == nil && entry.Term != committed.Term, err
 	}
-	// The log has no entry at that index. So the log either ends before the index, which is a mismatch, or begins after
-	// it, which is not. The first index tells the two apart. It must be read after the lookup, because compaction may
-	// have just removed the entry. A first index from before that compaction would wrongly indicate a mismatch.
+	// The log has no entry at that index. Either the log ends before the index (a mismatch), or it begins after the
+	// index (no mismatch). FirstIndex tells which. Call it only after GetLog, because compaction may have just removed
+	// the entry. A first index from before that compaction would wrongly indicate a mismatch.
 	first, err := logs.FirstIndex()
 	return first != 0 && first <= committed.Index, err
 }

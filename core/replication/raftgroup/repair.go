@@ -26,7 +26,7 @@ import (
 // Before the replica applies the next log entry, it makes one attempt to repair its state. If the attempt fails, the
 // replica skips ("drops") all committed log entries, until it succeeds in copying the state from a peer.
 //
-// The peer may have applied more log entries than this replica. The peer's state is still safe to adopt, because all of
+// The peer may have applied more log entries than this replica. Adopting the peer's state is safe anyway, because all
 // those entries are committed. When Raft later delivers them, this replica does not apply them again. See
 // core/replication/group/DESIGN.md for the reasons.
 
@@ -45,8 +45,8 @@ type Repair struct {
 var errRepairing = errors.New("the replica is repairing its index")
 
 // repairPause cancels requests for a Raft snapshot while the stream index is being repaired. A repair blocks the state
-// machine, so Engine.snapshot would block until the repair ends. The goroutine that requested the snapshot also
-// requests those of other groups, so they would be delayed too.
+// machine, so Engine.snapshot would block until the repair ends. That would also delay the snapshots of other groups,
+// because the blocked goroutine requests those as well.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool

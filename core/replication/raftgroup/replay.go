@@ -19,7 +19,7 @@ var ErrNoState = errors.New("the replica is empty")
 // that the replica does not know to be committed are applied, because the leader may have committed them and
 // acknowledged them to clients.
 type Replayed struct {
-	Machine *stream.Machine // keeps the bytes from the log in memory, even flushed ones
+	Machine *stream.Machine // holds all replayed stream bytes in memory, even those that were flushed
 	End     End             // the last entry
 	Applied uint64          // index of the last command
 
@@ -28,7 +28,7 @@ type Replayed struct {
 	//
 	// All earlier commands are committed, because a leader proposes an entry with commands only after the previous such
 	// entry is committed. An entry without commands, such as a membership change, may be appended without that wait. So
-	// if one follows the last commands, it does not prove that they were committed.
+	// such an entry at the end of the log does not prove that the commands before it were committed.
 	Last map[stream.Name]uint64
 	// Committed is the log index of the last entry with commands that is known to be committed.
 	Committed uint64
@@ -122,7 +122,7 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 // replayBase returns the state from which the replay starts. That is the newest snapshot if there is one, otherwise the
 // initial state in child, and otherwise an empty state.
 //
-// The second result is child if the state came from it, and nil otherwise. stream.NewSalvage needs to know that.
+// The second result is the argument for stream.NewSalvage: child if the replay starts from child, and nil otherwise.
 func replayBase(
 	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {

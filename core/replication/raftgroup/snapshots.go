@@ -111,7 +111,7 @@ type snapshotStore struct {
 // Open implements raft.SnapshotStore.
 func (w *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, content, err := w.SnapshotStore.Open(id)
-	w.renew(id) // after Open, because a new snapshot deletes the old one
+	w.renew(id) // only after Open, because renew may take a new snapshot, which deletes this one
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failed = err
@@ -131,9 +131,9 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.sender = r
 }
 
-// renew takes a new snapshot if a follower seems unable to use the leader's current one, which has the given id. The
-// sign is that the leader has sent that snapshot more times than it has followers. The send that is in progress still
-// uses the old snapshot.
+// renew is called when Raft opens the snapshot id, usually to send it. If the leader has sent that snapshot more times
+// than there are followers, some follower seems unable to use it, and renew takes a new snapshot. The send that is in
+// progress still uses the old one.
 //
 // A follower gets stuck like this:
 //  1. It already has a later snapshot, from a former leader. So it does not install this leader's snapshot.

@@ -32,7 +32,7 @@ type tailLog struct {
 	base        raft.Log // last entry of the snapshot after which the log starts
 	truncatedAt uint64   // the truncation point; see truncationIndex
 	replacing   bool     // a snapshot was installed, and Raft is about to delete the log
-	obsolete    bool     // a snapshot supersedes the stored log, but deleting the log failed
+	obsolete    bool     // a snapshot has replaced the log, but deleting the old entries failed
 	correcting  bool     // the correction goroutine is running, or must not start because Raft has not started
 	closed      bool     // no correction goroutine may start any more
 }
@@ -69,8 +69,9 @@ func (l *tailLog) LastIndex() (uint64, error) {
 // snapshot. That entry is usually a placeholder with only an index and a term (see snapshotEntry).
 //
 // A follower needs that entry when a leader sends the entries that directly follow the snapshot. The request names it
-// as the previous entry, and Raft compares the terms. Raft takes the term from the snapshot only while the follower's
-// log has no later entry. Otherwise it calls GetLog, and if that failed, it would reject the request on every retry.
+// as the previous entry, and Raft compares the entry's term in the request with the local one. Raft takes the
+// local one from the snapshot only while the log has no later entry, and otherwise calls GetLog. If GetLog failed
+// then, Raft would reject the request on every retry.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
 	if l.visible(index) {

@@ -32,7 +32,7 @@ type account struct {
 // budget tracks how much of a limit one account is using. The mutex of its budgetShard protects its fields.
 type budget struct {
 	shard    *budgetShard
-	limit    *policy.Limit // the limit that rate is configured for
+	limit    *policy.Limit // the limit that is being enforced; setLimit configures b.rate from it
 	rate     *rate.Limiter // nil if the request rate is unlimited
 	open     int           // requests that have not ended
 	followed int           // streams that those requests follow
@@ -220,8 +220,8 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 // evict deletes one budget to make room for a new one, and reports whether it did. It chooses from a sample of the
 // budgets that have no request in progress.
 //
-// A client whose budget is deleted starts again with a full burst of requests. To give away as little as possible,
-// evict chooses the budget that has used the least of its burst.
+// A client whose budget is deleted starts again with a full burst of requests. To keep that gain small, evict chooses
+// the budget that has used the least of its burst.
 func (s *budgetShard) evict(now time.Time) bool {
 	var victim account
 	least, seen := math.Inf(1), 0

@@ -31,7 +31,7 @@ func (s *state) client(p *policy.Principal) *client {
 	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
 	if p != nil {
 		c.subject, c.until = p.Subject, p.Until
-		c.name = string(p.Kind) + " " + p.Subject // the space keeps it distinct from anonymous clients, which are named by address
+		c.name = string(p.Kind) + " " + p.Subject // never equals an anonymous client's name (see fair.Anonymous)
 	}
 	return c
 }

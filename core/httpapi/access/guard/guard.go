@@ -4,8 +4,8 @@
 // An authenticated client is cached until its credential expires or Reset is called. So a request with a known
 // credential costs only a hash and two look-ups.
 //
-// Reset must be called after each change to the rules, or to the credentials that the authenticators accept. It checks
-// again whether the reads in progress are allowed. It does not erase how much of its limits each client has used.
+// Reset must be called after each change to the rules, or to the credentials that the authenticators accept. Reset
+// authorizes the reads in progress again. What each client has used of its limits is kept.
 package guard
 
 import (
@@ -33,10 +33,10 @@ type Authenticator func(credential string, now time.Time) (*policy.Principal, er
 type Options struct {
 	Authenticators []Authenticator // asked in this order
 	Rules          func() *policy.Rules
-	AdminSecret    func() string            // also grants access to the admin port; "" means no secret
+	AdminSecret    func() string            // grants access to the admin port, whatever the rules say; "" means no secret
 	IsPublic       func(bucket string) bool // reports whether reading the bucket's streams takes no credential; it must not wait
 	Now            func() time.Time
-	Log            *slog.Logger // of refusals
+	Log            *slog.Logger // logs refused requests
 }
 
 // Guard decides about requests.

@@ -26,8 +26,8 @@ type permit struct {
 	op         access.Operation // Read for one stream, Follow for a list of streams, ReadAll for a prefix
 	name       string
 	credential string    // "" if the stream is public
-	at         time.Time // of the decision
-	until      time.Time // the credential's expiry as known at that time
+	at         time.Time // when the read was allowed
+	until      time.Time // the credential's expiry, as known when the read was allowed
 }
 
 // lease tracks a read in progress, so that the read can be ended if its permission is revoked.
@@ -35,7 +35,7 @@ type lease struct {
 	permit
 	live       bool
 	verdict    atomic.Pointer[verdict] // latest verification of the credential
-	unverified atomic.Int32            // sweeps since the verdict became outdated
+	unverified atomic.Int32            // sweeps since a Guard.Reset made the verdict outdated
 	ended      atomic.Bool
 	seen       *revision // last revision observed; nil unless leases.notify created the lease. Only sweep uses it
 

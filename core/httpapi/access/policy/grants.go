@@ -43,10 +43,10 @@ type grant struct {
 // Grants are the permissions of one principal.
 type Grants struct {
 	streams       []grant
-	prefix        grant    // of a signed URL for a prefix, which may end in the middle of a path segment
-	subscriptions []string // ids, or beginnings of ids that end in "*"
+	prefix        grant    // set only by a signed URL for a prefix; the prefix may end in the middle of a path segment
+	subscriptions []string // each is a subscription id, or an id prefix followed by "*"
 	administer    bool
-	single        bool // the grants are for one stream, whose name may look like a pattern
+	single        bool // set by a signed URL for one stream; denies ReadAll, even if the name looks like a pattern
 }
 
 // Decide returns nil if the principal may perform op on the named resource. The arguments are those of

@@ -19,7 +19,7 @@ const anyBucket = "*"
 // streamSet is the set of streams that a rule names. It is either one stream or, if the tree field is true, a path and
 // all streams below that path.
 type streamSet struct {
-	name string // "bucket/path", or "bucket" for all of it; the bucket may be anyBucket
+	name string // "bucket/path", or "bucket" for the whole bucket; the bucket may be anyBucket
 	tree bool
 }
 

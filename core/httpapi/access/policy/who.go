@@ -41,7 +41,7 @@ func (p *Principal) Identity() Identity {
 // Who selects principals. All fields that are set must match.
 type Who struct {
 	Credential Kind           `toml:"credential"`
-	Subject    string         `toml:"subject"` // Everyone: each valid credential
+	Subject    string         `toml:"subject"` // the value Everyone matches any subject
 	Group      string         `toml:"group"`
 	Claims     map[string]any `toml:"claims"` // Who.check converts all values to strings
 }
@@ -105,7 +105,7 @@ func flatten(texts map[string]any, prefix string, table map[string]any) error {
 		case bool:
 			texts[name] = strconv.FormatBool(value)
 		case map[string]any:
-			if len(value) == 0 { // dropping the condition would admit everyone
+			if len(value) == 0 { // an empty table sets no condition, so everyone would match
 				return fmt.Errorf("claims: %q has no value", name)
 			}
 			if err := flatten(texts, name+".", value); err != nil {
@@ -123,7 +123,7 @@ type Principal struct {
 	Kind    Kind
 	Subject string
 	Groups  []string
-	Claims  claims.Set // of a token from an issuer
+	Claims  claims.Set // the claims of an identity provider's JWT
 	Until   time.Time  // the credential expires then; zero: never
 
 	// Only is nil unless the credential is a signed URL. It then holds all permissions of the principal, and the policy

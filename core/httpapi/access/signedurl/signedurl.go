@@ -69,7 +69,9 @@ func (p *Permission) check() error {
 	case p.Stream != "" && p.Bucket != "" && p.Bucket != policy.DefaultBucket:
 		return errAmbiguous
 	case p.Stream == "" && (p.Bucket == policy.DefaultBucket || strings.ContainsAny(p.Bucket, "/*")):
-		return errBucket // backends fill the claim with a tenant's name, which must not reach any other bucket
+		// Backends put a tenant's name into the claim "bucket". A name such as "v1", or one with "/" or "*", must not
+		// give that tenant access to streams of other buckets.
+		return errBucket
 	}
 	return nil
 }
@@ -145,7 +147,7 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 		*claim.into = text
 	}
 	if _, named := all["bucket"]; named && p.Bucket == "" && p.Prefix != "" {
-		return nil, errBucket // a tenant without a name must not get the built-in bucket
+		return nil, errBucket // an empty "bucket", as from a missing tenant name, must not mean the built-in bucket
 	}
 	p.May = all.Texts("may")
 	if list, _ := all["may"].([]any); len(list) != len(p.May) {

@@ -63,7 +63,7 @@ func New() (text, hash string) {
 	return text, hex.EncodeToString(sum[:])
 }
 
-// Parse reads a file.
+// Parse parses the text of a token file.
 func Parse(text []byte) (*Tokens, error) {
 	f, _, err := policy.DecodeLists[file](text, policy.Lists{Items: []string{"groups"}})
 	if err != nil {
