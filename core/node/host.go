@@ -280,7 +280,10 @@ func (h *Host) enter(all ...*opening) {
 	}
 }
 
-var errVolatile = errors.New("the engine keeps nothing on disk: it has no replicas that come and go")
+var (
+	errVolatile     = errors.New("the engine keeps nothing on disk: it has no replicas that come and go")
+	errAwaitsParent = errors.New("it may get its first state from its parent, which is being split")
+)
 
 // Open opens an empty replica of a group, unless there is one. The group's leader then adds it as a learner, fills it, and
 // promotes it. On a standalone node the replica is a new group, which the node leads.
@@ -292,6 +295,9 @@ func (h *Host) Open(id uint32) error {
 	defer h.changing.Unlock(id)
 	if h.groups.Get(id) != nil {
 		return nil
+	}
+	if h.o.Cluster != nil && (splitHost{h}).awaitsParent(id) {
+		return errAwaitsParent
 	}
 	r, err := h.prepare(id)
 	if err != nil {

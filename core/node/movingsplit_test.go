@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -176,6 +177,61 @@ func TestANewGroupWithoutABeginningIsFilledBesideItsParent(t *testing.T) {
 		m.move(0, d.id, c.id)
 		m.move(made, d.id, c.id)
 		m.wantContent(name, "")
+	})
+}
+
+// A node is assigned a child before its replica of the parent has applied the split. It is a voter of the child, so when
+// another voter fails, the child needs its vote. An empty replica would never give it.
+func TestALaggingVoterOfAChildStartsFromItsParent(t *testing.T) {
+	onMoving(t, nil, func(t *testing.T, m *moving) {
+		const parent = 2
+		a, c, d, e := m.peers[0], m.peers[2], m.peers[3], m.peers[4]
+		m.await("e reaches the leader of group 0, which stores the map of slots", func() bool {
+			if c.groups.Leads(0) {
+				_ = c.Host().Replica(0).Transfer(t.Context(), a.id) // until it works
+			}
+			return a.groups.Leads(0) || m.peers[1].groups.Leads(0)
+		})
+		m.net.Cut(func(from, to string) bool {
+			return from == e.id && (to == c.id || to == d.id) || to == e.id && (from == c.id || from == d.id)
+		})
+		made, err := e.Splitter().Split(t.Context(), parent, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.await("the child", func() bool { return c.groups.Leads(made) || d.groups.Leads(made) })
+		if err := e.Host().Open(made); !errors.Is(err, errAwaitsParent) {
+			t.Errorf("open the child before the parent has split: %v", err)
+		}
+		leader := m.leader(made)
+		m.stop(leader)
+		defer m.start(leader)
+		m.net.Heal()
+		m.await("a leader of the child", func() bool {
+			_ = e.Host().Open(made) // as the reconciler does, until there is a replica
+			return slices.ContainsFunc(m.peers, func(p *peer) bool { return p.Node != nil && p.groups.Leads(made) })
+		})
+	})
+}
+
+// A parent keeps its child's first state until the child is in the object store. By then a voter may have got a new disk,
+// and the parent again. It must not start as a voter of the first configuration, which other former voters still believe in.
+func TestANewDiskDoesNotStartAChildFromItsFirstState(t *testing.T) {
+	onMoving(t, nil, func(t *testing.T, m *moving) {
+		a, c, e := m.peers[0], m.peers[2], m.peers[4]
+		m.stop(c) // holds the split up
+		made, err := e.Splitter().Split(t.Context(), 0, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.await("the child", func() bool { return a.groups.Get(made) != nil })
+		first := *a.groups.Get(0).Engine.Replica().Child()
+		first.Voters = []string{a.id, c.id, e.id} // e stands for the new disk: it has neither a replica nor a release position
+		m.start(c)
+		m.await("the split", func() bool { return e.host.slots.HasSplit(0, made) })
+		if err := (splitHost{e.host}).OpenChild(t.Context(), 0, &first); err != nil || e.groups.Get(made) != nil {
+			t.Errorf("the node has opened the child, or failed: %v", err)
+		}
 	})
 }
 

@@ -43,7 +43,9 @@ func (h splitHost) EndSplit(ctx context.Context, parent, child uint32) error {
 
 // OpenChild implements routing.Host.
 func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.Child) error {
-	if !slices.Contains(child.Voters, h.id.NodeID) {
+	// Once the split is recorded, all voters have stored the child. A node that lacks it then has been replaced, or has a
+	// new disk, and must not start as a voter of the first configuration.
+	if !slices.Contains(child.Voters, h.id.NodeID) || h.slots.HasSplit(parent, child.Group) {
 		return nil
 	}
 	if err := h.changing.Lock(ctx, child.Group); err != nil {
@@ -76,6 +78,27 @@ func (h splitHost) OpenChild(ctx context.Context, parent uint32, child *stream.C
 		h.workers.Go(func() { _ = r.g.Raft.LeadFirst(ctx) })
 	}
 	return nil
+}
+
+// awaitsParent reports whether OpenChild may still open this node's replica of a group. Until that is settled, the node
+// must not open an empty one: it would count as a voter of the child, but refuse to vote until a leader has filled it. The
+// failure of one other voter would then stop the child.
+func (h splitHost) awaitsParent(id uint32) bool {
+	m := h.slots.Shared()
+	if int(id) < h.id.Groups || int(id) >= m.Groups() || h.slots.HasSplit(m.At(id).From, id) {
+		return false
+	}
+	p, here := h.SplitState(m.At(id).From)
+	switch {
+	case !here:
+		return false
+	case !slices.Contains(p.Children, id): // the parent has not applied the split yet
+		return true
+	case p.Child == nil || p.Child.Group != id || !slices.Contains(p.Child.Voters, h.id.NodeID):
+		return false
+	}
+	released, err := raftgroup.Released(h.journal.logs.Log(id))
+	return err != nil || !released
 }
 
 // StoredByAll implements routing.Host. This node may have no replica of the child: both groups may have moved since.
