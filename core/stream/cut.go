@@ -33,8 +33,8 @@ type Base struct {
 	// The checkpoint records the locations of these bytes at once, but the state learns them only from a later OpFlush.
 	// If an earlier leader wrote the checkpoint, this leader does not know whether that OpFlush was committed.
 	//
-	// If Committed is false, the next checkpoint also includes the streams that were flushed after Index, because their
-	// locations may differ.
+	// A flush does not normally count as a change of a stream. But if Committed is false, the next checkpoint also
+	// includes the streams that were flushed after Index, because their locations may differ.
 	Committed bool
 }
 

@@ -247,8 +247,8 @@ func (q *lazyQueue[T]) divide(to *lazyQueue[T], moves func(T) bool) {
 }
 
 // sweep tidies the flush, eviction and deadline queues of parent and child, after their entries have been divided
-// between the two. It recomputes how many entries of each queue are obsolete. If most entries of a queue are obsolete,
-// it removes the obsolete ones.
+// between the two. The queues delete lazily: an entry whose stream no longer needs it stays, and is called dead. sweep
+// recomputes how many entries of each queue are dead, and removes them if they are the majority.
 func (p *slotMove) sweep() {
 	from, to := &p.from.local, &p.to.local
 	from.dirty.divideDead(&to.dirty, p.dirty)
