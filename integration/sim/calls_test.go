@@ -97,23 +97,18 @@ func onMessages(choose func(*striker) fate) func(*incident) bool {
 
 func onStoreCalls(choose func(*striker) StoreFault) func(*incident) bool {
 	return func(in *incident) bool {
-		s, flipped := in.newStriker(), map[StoreRequest]bool{}
+		s := in.newStriker()
 		return s.finish(in.over, in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {
-			f := strike(s, fmt.Sprintf("%s, write: %v", r.kind(), r.Write), choose)
-			// A node rightly refuses a store that fails its check, and reports an object that is damaged twice in a row.
-			read := StoreRequest{Server: r.Server, Key: r.Key}
-			f.FlipBit = f.FlipBit && !strings.HasPrefix(r.Key, "check/") && !flipped[read]
-			flipped[read] = flipped[read] || f.FlipBit && strings.HasSuffix(r.Key, ".cold")
-			return f
+			return strike(s, fmt.Sprintf("%s, write: %v", r.kind(), r.Write), choose)
 		}))
 	}
 }
 
-// flipStoreBits spares the servers that start and the probes of a store: a server rightly refuses a store that fails them.
+// flipStoreBits spares the servers that start, and the probes and checks of a store: a server rightly refuses a store that fails them.
 func (in *incident) flipStoreBits() bool {
 	s := in.newStriker()
 	return s.finish(in.over, in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {
-		if r.Write || !r.Server.last().serves() || strings.HasPrefix(r.Key, "probe/") {
+		if r.Write || !r.Server.last().serves() || strings.HasPrefix(r.Key, "probe/") || strings.HasPrefix(r.Key, "check/") {
 			return StoreFault{}
 		}
 		return strike(s, r.kind(), func(*striker) StoreFault { return StoreFault{FlipBit: true} })
