@@ -80,17 +80,12 @@ func awaits(s Status, leaving placement.MemberStatus) string {
 func Replaced(old, by string, list uint64) Goal {
 	joined, left := Joined(by, list), Left(old, list)
 	return func(s Status) (bool, string) {
-		if gone, progress := left(s); gone && s.Node == old && old != by {
-			// The node that answers has left, so it hears nothing more. It was running, so each of its groups got another
-			// voter first. All that it may know about the new node is that it has connected.
-			m, _ := s.Member(by)
-			return m.Disk != "", fmt.Sprintf("%s; ask another node about node %s", progress, by)
-		}
 		reached, progress := joined(s)
 		if reached && old != by {
 			reached, progress = left(s)
 		}
-		if complete, lacking := AllVoters(s); reached && !complete {
+		// A node that has left knows no groups any more. It was running, so each of its groups got another voter first.
+		if complete, lacking := AllVoters(s); reached && !complete && (s.Node != old || old == by) {
 			return false, lacking
 		}
 		return reached, progress

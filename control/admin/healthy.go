@@ -104,6 +104,12 @@ func unsettled(s Status) string {
 	return ""
 }
 
+// Departed reports whether the node that sent the status has left the cluster. It then knows nothing newer about it.
+func (s Status) Departed() bool {
+	_, member := s.Member(s.Node)
+	return !member && s.Node != "" && len(s.Members) > 0
+}
+
 // Problems lists everything that needs an operator: what Healthy finds, and what is wrong with the
 // members' object stores and certificates. A status is shown as healthy only if there is none.
 func Problems(s Status) []string {
@@ -113,7 +119,7 @@ func Problems(s Status) []string {
 			problems = append(problems, "node "+m.ID+": "+p)
 		}
 	}
-	if _, member := s.Member(s.Node); !member && s.Node != "" && len(s.Members) > 0 {
+	if s.Departed() {
 		return []string{fmt.Sprintf("node %s is not a member any more: ask another node", s.Node)}
 	}
 	if down := leaderless(s); down != "" && away(s) != "" { // Healthy names only the cause

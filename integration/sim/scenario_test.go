@@ -506,7 +506,7 @@ func TestANodeReportsItsOwnRemoval(t *testing.T) {
 		successor.Start()
 		list, err = s.Admin(replaced).Replace(context.Background(), replaced.ID, successor.Peer())
 		s.must(err)
-		s.must(s.Await(admin.Replaced(replaced.ID, successor.ID, list), replaced))
+		s.must(s.Await(admin.Left(replaced.ID, list), replaced))
 		s.must(s.Await(admin.Replaced(replaced.ID, successor.ID, list), successor))
 	})
 }

@@ -1,6 +1,7 @@
 package ctlcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -57,10 +58,24 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 		if err != nil {
 			return err
 		}
-		return wait.await(cmd, client, change.goal(list))
+		return awaitAtMember(cmd, &wait, client, change.goal(list))
 	}
 	wait.add(cmd)
 	return cmd
+}
+
+// awaitAtMember waits for a goal, but fails at once if the node that answers leaves the cluster first. That node hears
+// nothing more, so its status would never show the goal.
+func awaitAtMember(cmd *cobra.Command, wait *waiting, client *admin.Client, goal admin.Goal) error {
+	var departed error
+	err := wait.await(cmd, client, func(s admin.Status) (bool, string) {
+		reached, progress := goal(s)
+		if !reached && s.Departed() {
+			departed = fmt.Errorf("node %s has left and cannot see the rest; the change continues: see ursula ctl cluster status at another node", s.Node)
+		}
+		return reached || departed != nil, progress
+	})
+	return cmp.Or(err, departed)
 }
 
 func newAdd(c *connection) *cobra.Command {

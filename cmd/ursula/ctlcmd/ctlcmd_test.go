@@ -95,6 +95,21 @@ func TestMembersAreChangedAndAwaited(t *testing.T) {
 	}
 }
 
+// The node that is asked leaves before the new one has joined. The command neither waits for it nor reports success.
+func TestADepartedNodeIsNotAwaited(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"node":"1","member_list":7,"members":[{"id":"2","state":"active"},{"id":"4","state":"joining"}]}`)
+	}))
+	defer server.Close()
+	_, said, err := shell(t, "cluster", "--admin", server.URL, "replace", "1", "4=127.0.0.4:5437")
+	if err == nil || !strings.Contains(err.Error(), "node 1 has left and cannot see the rest") {
+		t.Errorf("replace: %v, said\n%s", err, said)
+	}
+	if _, said, err := shell(t, "cluster", "--admin", server.URL, "remove", "1"); err != nil {
+		t.Errorf("remove: %v, said\n%s", err, said)
+	}
+}
+
 func members(c *admintest.Cluster) string {
 	var all []string
 	for _, m := range c.List().Members {
