@@ -44,8 +44,8 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	return nil
 }
 
-// identify creates identity.json, which chooses this node's data directory to bootstrap the cluster. If several agents
-// race to create it, one wins, and the others return nil.
+// identify creates identity.json in the object store. That object names this node's data directory as the one that
+// bootstraps the cluster. If several agents race to create the object, one wins, and the others return nil.
 func (a *Agent) identify(ctx context.Context, v View) error {
 	if err := a.objects.write(ctx, identityKey, "", newIdentity(a.Node, v.Directory)); !isConflict(err) {
 		return err

@@ -69,7 +69,7 @@ type Options struct {
 	Node    string
 	Own     Settings // this machine's settings, which override the cluster's
 	Bucket  objstore.Conditional
-	Wanted  string // key of cluster.json
+	Wanted  string // key of cluster.json in the object store (Bucket)
 	Admin   string // URL of the node's admin port
 	Disk    Disk
 	Files   Files
@@ -91,7 +91,7 @@ type Agent struct {
 	Options
 	objects objects
 	state   state
-	lease   observedLease // the lease as last read
+	lease   observedLease // the restart lease as last read
 	alarm   atomic.Bool
 
 	halted       string    // id of the recovery attempt that the process was stopped for
@@ -253,8 +253,8 @@ func (a *Agent) plan() (p rollout.Plan, unfinished bool, err error) {
 	return p, err == nil && p.Next() >= 0, err
 }
 
-// observedLease is a version of the lease and the time at which this agent first saw it. The agent measures the lease's
-// age from that time, so it does not depend on other machines' clocks.
+// observedLease is a version of the restart lease, and the time at which this agent first saw that version. The agent
+// measures the lease's age from that time, so the age does not depend on other machines' clocks.
 type observedLease struct {
 	version objstore.Version
 	since   time.Time

@@ -80,7 +80,7 @@ func join(v View) *Step {
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
 		return nil
-	case v.Lease.Holder == v.Node: // taken before this node's disk was replaced; while held, it blocks replacing the old member
+	case v.Lease.Holder == v.Node: // the lease predates this disk, and blocks the old member's replacement
 		return &Step{Do: Yield, Why: "the machine that had the restart lease is gone"}
 	case v.Identity.Disk == d.Disk:
 		return &Step{Do: Bootstrap, Why: "identity.json names this data directory"}
@@ -115,14 +115,14 @@ func release(v View) *Step {
 	case v.Installed == Release{} || v.Directory.Cluster == "":
 		return &Step{Do: Install, Why: "the node is new"}
 	case !mine && v.Lease.Holder != "" && !v.Expired && v.Process == Down:
-		return nil // start with the installed release until the lease is free
+		return nil // let run start the installed release; upgrade once the lease is free
 	case !mine && v.Lease.Holder != "" && !v.Expired:
 		return wait("node %s restarts first", v.Lease.Holder)
 	case !mine:
 		return &Step{Do: Take, Why: "the node is to restart"}
 	case v.Process != Serving && (v.Installed != want || !v.Rolling):
 		return &Step{Do: Install, Why: "the node does not serve, and other files are wanted"}
-	case v.Rolling && v.Installed != want && v.lockedOut(): // the rollout would wait forever for a node without its store
+	case v.Rolling && v.Installed != want && v.lockedOut(): // a rollout would wait forever for the store
 		return &Step{Do: Install, Why: "the node cannot reach its object store, and other files are wanted"}
 	}
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}

@@ -9,8 +9,8 @@
 //   - the member list changes only while every group has a leader, and members are replaced or removed one at a time;
 //   - a member's binary or settings change only while its agent holds the restart lease.
 //
-// Decide is pure. The agent executes one step and then polls again. All its state is in the object store, its own
-// directory, the data directory and the cluster, so the agent can be killed at any time.
+// The agent polls, chooses one step with the pure function Decide, executes that step, and polls again. All its state
+// is in the object store, its own directory, the data directory and the cluster, so it can be killed at any time.
 //
 // The package does not know how services are started, where binaries are installed, or which object store is used.
 // DESIGN.md has the reasons.

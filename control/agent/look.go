@@ -27,7 +27,7 @@ type View struct {
 
 	Record Record   // the last recovery, and any that is in progress
 	Halted string   // id of the recovery attempt that the process was stopped for
-	Store  StoreUse // what the object store holds; set only if mayBootstrap is true
+	Store  StoreUse // what a former cluster left in the object store; set only if mayBootstrap is true
 
 	Directory Directory
 	Journal   datadir.Journal // progress of replacing the directory's contents; zero if none is under way
@@ -148,8 +148,8 @@ const (
 	leaseRenewal = time.Minute
 )
 
-// observe builds the view. It also downloads the desired binary and publishes this machine's report. A failure of
-// either does not keep the node from being started.
+// observe builds the view. It also downloads the desired binary and publishes this machine's report. Neither has to
+// succeed for the node to start: a failed download is only logged, and if observe fails, its caller runs startIfDown.
 func (a *Agent) observe(ctx context.Context) (v View, err error) {
 	v = View{Node: a.Node, Machines: map[string]Machine{}}
 	if v.Wanted, err = a.wanted(ctx); err != nil {
@@ -308,7 +308,7 @@ func (a *Agent) exchangeReports(ctx context.Context, v *View) error {
 }
 
 // publish writes this machine's report (m) to the object store, where the other agents read it. It skips the write if
-// the report is unchanged.
+// the report is unchanged, or if the data directory has no id yet. It ignores a write conflict.
 func (a *Agent) publish(ctx context.Context, version objstore.Version, previous, m Machine) (Machine, error) {
 	if m.Disk == "" || reflect.DeepEqual(m, previous) {
 		return m, nil

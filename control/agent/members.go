@@ -86,7 +86,7 @@ func (v View) memberStep(id string) *Step {
 //   - cluster.json marks it as leaving;
 //   - cluster.json does not list it, and it is unreachable.
 //
-// A reachable member that cluster.json does not list is not removed. Its own agent raises an alarm instead.
+// A reachable member that cluster.json does not list is not removed. That member's agent raises an alarm instead.
 func (v View) leaving(id string) *Step {
 	node, named := v.Wanted.Nodes[id]
 	m, there := v.Status.Member(id)

@@ -39,8 +39,8 @@ type Record struct {
 type Attempt struct {
 	ID   string `json:"id"` // random
 	Node string `json:"node"`
-	// Store and Retired show whether the recovery has changed the object store. Once it has, the recovery cannot be
-	// undone.
+	// Store and Retired show whether the recovery has changed the object store. After such a change, the recovery
+	// cannot be undone.
 	//
 	// Store is what Builder.StoreIdentity returned before the recovery changed anything. If StoreIdentity later returns
 	// something else, the object store has a new owner.
@@ -141,7 +141,7 @@ type Machine struct {
 	Cluster string                 `json:"cluster,omitempty"` // the directory's cluster; agents of earlier releases omit it
 	Halted  string                 `json:"halted,omitempty"`  // id of the recovery attempt that the node is stopped for
 	HasData bool                   `json:"begun,omitempty"`   // the directory has held streams
-	Program string                 `json:"program,omitempty"` // SHA-256 of the last binary that it downloaded
+	Program string                 `json:"program,omitempty"` // SHA-256 of the last binary that the agent downloaded
 	List    uint64                 `json:"member_list,omitempty"`
 	Members map[string]MemberEntry `json:"members,omitempty"` // the member list as this node knows it; List is its version
 }

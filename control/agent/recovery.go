@@ -24,8 +24,8 @@ type Builder interface {
 	// machine's old data directory, or "" if the old data must not be used. All nodes are stopped during the call. The
 	// call can be repeated after an error.
 	//
-	// Build may move the old cluster's objects to another location in the object store. It then calls onRetire with
-	// that location before it deletes any of the originals.
+	// Build may move the old cluster's objects to another location in the object store. If it does, it calls onRetire
+	// with that location before it deletes any of the originals.
 	Build(ctx context.Context, s Settings, r Request, oldDir, newDir string, onRetire func(to string) error) (disk string, err error)
 	// StoreIdentity returns a non-empty string by which the caller can detect that the object store has a new owner.
 	// The string changes when a restore takes the store over, or when a new cluster claims the store.
@@ -49,8 +49,8 @@ const (
 	// at its next poll, so the recovery adds one polling interval (Options.Interval) to this timeout.
 	agentTimeout = 3 * time.Minute
 	// gracePolls limits the wait for a node that the operator has declared lost (Request.Without), or whose data
-	// directory was copied (Request.Also). Such a node may still be running, so the recovery gives its agent a chance
-	// to stop it. After gracePolls times Options.Busy, the recovery proceeds anyway.
+	// directory was copied (Request.Also). Such a node may still be running, so the recovery gives the node's agent a
+	// chance to stop it. After gracePolls polling intervals (Options.Busy), the recovery proceeds anyway.
 	gracePolls = 6
 	// undoTimeout limits the time for undoing a failed recovery. The undo has its own timeout because it must also run
 	// when the recovery's context was canceled, for example by Ctrl-C.
@@ -195,7 +195,7 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 	return r.finish(ctx, j)
 }
 
-// observe builds the part of the view that Request.check needs, and changes nothing.
+// observe returns a View in which only the fields that Request.check needs are set. It changes nothing.
 func (r *Recovery) observe(ctx context.Context, request Request) (v View, err error) {
 	v = View{Node: r.Node}
 	if v.Wanted, err = r.wanted(ctx); err != nil {

@@ -68,8 +68,8 @@ func (v View) mayBootstrap() bool {
 	return v.Identity.Disk == d.Disk || v.Identity == Identity{} && v.peerWithData() == ""
 }
 
-// occupied keeps this node from bootstrapping a new cluster on an object store that a former cluster has claimed. The
-// new cluster's nodes would refuse such a store.
+// occupied returns the step to take instead of bootstrapping a new cluster, if a former cluster has claimed the object
+// store. The new cluster's nodes would refuse such a store. The result is nil if this node has no such step to take.
 //
 // If the former cluster has left streams or backups there, occupied raises an alarm, because the operator may want to
 // restore them. Otherwise it returns a Vacate step, which frees the store by moving the former cluster's objects to
@@ -149,7 +149,7 @@ func (o *Options) dropPlan() error {
 
 var errTakenOver = errors.New("another machine has taken the recovery over, or canceled it: run the command with --cancel here")
 
-// recordStore saves in the pending Attempt who owns the object store now. Call it before the recovery first changes the
+// recordStore saves the object store's current owner in the pending Attempt. Call it before the recovery changes the
 // store. Recovery.reversible later uses the saved value to detect a change of owner.
 //
 // The value is the result of Builder.StoreIdentity, and goes into Attempt.Store. If an earlier attempt has already set
@@ -174,7 +174,7 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	retiring = func(to string) error {
 		var kept string
 		err := update(func(a *Attempt) {
-			if a.Retired == "" && a.Store == store { // keep the first location: later calls only move leftovers of a failed build
+			if a.Retired == "" && a.Store == store { // keep the first location: later ones only get what a failed Build left
 				a.Retired = to
 			}
 			kept = cmp.Or(a.Retired, to)

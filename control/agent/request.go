@@ -69,7 +69,7 @@ func (r Request) Source() string {
 	return "the newest state"
 }
 
-// errRecovered means that the request has already been executed.
+// errRecovered means that the requested recovery has already been done.
 var errRecovered = errors.New("already recovered")
 
 // check returns an error if the recovery request must not be executed. It decides from the view alone, without I/O.
@@ -86,7 +86,7 @@ func (r Request) check(v View) error {
 		return err
 	}
 	if pending := v.Record.Pending; pending.Retired != "" && r.From == "" && !r.Empty {
-		return pending.retiredError() // an earlier attempt moved the cold objects; this request would treat them as lost
+		return pending.retiredError() // an earlier attempt set the cold objects aside, so they would seem lost
 	}
 	quorum, d := v.quorum(), v.Directory
 	founded := d.Disk != "" && v.Identity == v.Record.Identity && v.Identity.Disk == d.Disk && v.Record.Source == r.Source()

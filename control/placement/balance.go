@@ -21,9 +21,9 @@ type balancer struct {
 
 // thresholds decide when moving a replica is worthwhile.
 //
-// They have hysteresis: the first move of a plan must pass higher thresholds than the plan's further moves. So
-// balancing leaves an imbalance well below the one that triggers it, and the next small change in load does not
-// trigger it again.
+// They have hysteresis: the first move of a plan must pass higher thresholds than the plan's further moves. So once
+// balancing starts, it reduces the imbalance to well below the level that started it, and the next small change in load
+// does not start it again.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
 	minGain   float64 // a move must reduce the squared deviations by more than this, per unit of moved load
@@ -326,7 +326,9 @@ func replicasPerZone(sizes []int, replicas int) []float64 {
 	for sum(sizes, func(size int) float64 { return float64(min(size, base+1)) }) <= float64(replicas) && base < replicas {
 		base++
 	}
-	share := 0.0 // replicas per node, found by bisection; equal in all zones, except where part clamps a zone's total
+	// Every zone gets base replicas, or one more, but at most one per node. Within these bounds, part gives a zone
+	// share replicas for each of its nodes. Bisection finds the share at which the zones' parts add up to replicas.
+	share := 0.0
 	part := func(size int) float64 {
 		return min(max(share*float64(size), float64(min(size, base))), float64(min(size, base+1)))
 	}

@@ -13,7 +13,7 @@
 //   - a group gets one move at a time;
 //   - no move leaves a group without a reachable majority;
 //   - a node that can still vote leaves a group only after its replacements are voters;
-//   - a learner is promoted only when it has the log and all obtainable cold objects;
+//   - a learner is promoted only when it has the log and all cold objects, except those that no member has;
 //   - a reachable voter is removed only when a majority of the other voters is known to have those objects;
 //   - leadership never goes to a node that is lagging, draining, leaving the cluster, under disk pressure or being
 //     removed from the group;

@@ -10,8 +10,8 @@ type Health struct {
 	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
 
 	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers the groups that
-	// this member leads. It also covers this member's replicas that know no leader, because no leader reports their
-	// lag.
+	// this member leads. It also covers the groups for which this member has a replica but knows no leader, because no
+	// leader reports the lag of those groups.
 	//
 	// LagLimit is the Lag above which checkpoints count as overdue. It is 0 if checkpoints are off.
 	Lag      int64 `json:"store_lag_seconds"`
@@ -118,8 +118,8 @@ func (s Status) NeedsStoreCheck() bool {
 // LockedOut reports whether the member's access to its shared object store has been failing ever since its process
 // started, for example because of wrong credentials.
 //
-// Health.Store shows only that access is failing now. Cold.Unseen shows that access has never worked, because a
-// process reports a Cold.Unseen above 0 until its first successful write to the store.
+// Health.Store shows only that access is failing now. Cold.Unseen, the number of groups whose objects the member has not
+// checked, shows that access has never worked: it stays above 0 until the process's first successful write to the store.
 func (m MemberStatus) LockedOut() bool {
 	return m.Cold.Store != "" && m.Cold.Unseen > 0 && m.Health.Store == StoreFailing
 }

@@ -226,9 +226,9 @@ func (p *movePlanner) promote(g Group) bool {
 // the other members, but does not wait for the copies on joining members. In a group of three, two joining voters would
 // be a majority that may lack the newest objects.
 //
-// The learner waits only for a joining voter that is reachable and has a lower id. Comparing ids prevents a deadlock.
-// Suppose that A and B are both joining. A votes in one group, where B is a learner, and B votes in another, where A is
-// a learner. If each waited for the other, neither would ever finish joining.
+// The learner waits only for a joining voter that is reachable and whose id is lower than the learner's. Comparing ids
+// prevents a deadlock. Suppose that A and B are both joining. A votes in one group, where B is a learner, and B votes
+// in another, where A is a learner. If each waited for the other, neither would ever finish joining.
 func (p *movePlanner) waitsForJoiner(g Group, learner Member) bool {
 	return slices.ContainsFunc(p.Members, func(m Member) bool {
 		return m.State == membership.Joining && m.Reachable && m.ID < learner.ID && g.votes(m.ID)
@@ -257,7 +257,8 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 
 // removeVoter plans to remove a voter that is outside the target replica set. It does so only if all of these hold:
 //   - all members of the target replica set are voters;
-//   - a majority of the remaining voters is reachable, and they have the cold objects (see coldObjectsSafe);
+//   - a majority of the remaining voters is reachable;
+//   - every majority of the remaining voters includes one that has all cold objects (see coldObjectsSafe);
 //   - the group is not being split. Each voter creates the child's initial state from its replica of the parent, and
 //     must keep that replica until the child's state is on disk.
 func (p *movePlanner) removeVoter(g Group) bool {

@@ -28,8 +28,9 @@ func (p Placement) Of(group uint32, members []string) []string {
 	return p.Groups[group]
 }
 
-// Initial calls First with the initial members' ids, and with the number of replicas per group that their settings ask
-// for. If their settings put every group on every member, it returns the zero Placement instead.
+// Initial returns a new cluster's placement, as the initial members' settings ask for it. That is the zero Placement if
+// the settings put every group on every member. Otherwise it is the result of First for their number of replicas per
+// group.
 func Initial(founders []membership.Founder, groups int) Placement {
 	replicas, some := membership.Spread(founders)
 	if !some {

@@ -93,7 +93,7 @@ func (v Input) appendSets(lists [][]string) [][]string {
 type Input struct {
 	Replicas int  // replicas per group
 	Shared   bool // all members use one object store, so a node need not hold every group
-	PerNode  int  // groups are split until the cluster has about this many per node, or more; 4 if 0
+	PerNode  int  // groups split until there are at least about this many per node; 0 means 4
 	Nodes    []Node
 	Groups   []GroupLoad
 
@@ -110,7 +110,7 @@ type Node struct {
 	Gone  bool // unreachable for so long that its groups should be reassigned
 }
 
-// GroupLoad is a group as its leader reports it. The load is that of one replica.
+// GroupLoad is a group as its leader reports it. Bytes, Streams and Appends are for one replica, not summed over all.
 type GroupLoad struct {
 	ID      uint32
 	Settled bool     // its latest Raft configuration is committed
@@ -230,7 +230,7 @@ const noIndex = -1
 type exchange struct {
 	group, out, in int
 	crowding       int     // change in the number of replica pairs that share a zone
-	cost           float64 // change in the squared deviations of the loads; negative is better
+	cost           float64 // change in the imbalance of the nodes' loads (squared deviations); negative is better
 }
 
 func (x exchange) better(than exchange) bool {

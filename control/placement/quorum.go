@@ -15,12 +15,13 @@ type Startup struct {
 	Member  string
 	NewDisk bool // it started with an empty data directory, so it may have lost a replica of any group
 
-	caughtUp map[uint32]bool // groups in which some view showed it caught up; under load, one view may never show all
+	caughtUp map[uint32]bool // groups in which any view has shown it caught up; under load, it may always lag in some
 }
 
 // Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
-// replicas argument is the number of voters that a group should have. If a group has too few voters, the member also
-// waits for that group, provided that the member should be one of its voters or has a new disk.
+// member waits until it has joined the cluster, and has caught up in the groups in which it votes. It also waits for
+// any other group that has too few voters, provided that the member should be one of them or has a new disk. The
+// replicas argument is the number of voters that a group should have.
 //
 // Call Pending with each new view until it returns "". Pending remembers the groups in which any view has shown the
 // member as caught up. So the member need not be caught up in all its groups at the same moment.

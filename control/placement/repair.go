@@ -25,7 +25,9 @@ func (p *planner) repair(g int) {
 	switch {
 	case len(lost) > 0 && len(kept) >= want:
 		p.choose(g, lost, none, 1, p.lostReason)
-	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas: // group 0 does without its extra replicas until a node is available
+	case len(lost) > 0 && len(others) == 0 && len(kept) >= p.replicas:
+		// Only group 0 wants more than p.replicas (see replicaCount). No replacement is available, so it lets a
+		// leaving node go, and does without that extra replica for now.
 		p.choose(g, p.leaving(lost), none, 1, p.lostReason)
 	case len(lost) > 0:
 		p.choose(g, lost, others, len(kept)+1, p.lostReason)

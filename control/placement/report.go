@@ -34,7 +34,7 @@ type Report struct {
 	Placement  uint64   `json:"placement,omitempty"` // version of the placement that it uses, 0 for none
 	Unserved   int      `json:"unserved,omitempty"`  // number of groups whose leader it could not reach in its last round
 	Unfit      string   `json:"unfit,omitempty"`     // why it must not lead; "" if it may
-	Cold       Cold     `json:"cold,omitzero"`       // how complete its copies of the cold objects are
+	Cold       Cold     `json:"cold,omitzero"`       // whether it can read all the cold objects that it needs
 	Bill       Bill     `json:"bill,omitzero"`       // its object store usage
 	Volume     Volume   `json:"volume,omitzero"`
 	Health     Health   `json:"health,omitzero"`
@@ -161,9 +161,9 @@ func count(n int64, what string) string {
 	return fmt.Sprintf("%d %ss", n, what)
 }
 
-// coldObjectsSafe reports whether a group with these voters keeps its cold objects even if only a majority survives.
-// Every possible majority must include a reachable member that has all cold objects. That holds if the voters that are
-// unreachable or lack objects are too few to form a majority on their own.
+// coldObjectsSafe reports whether a group with these voters keeps its cold objects even if only a majority of the
+// voters survives. For that, every possible majority must include a reachable member that has all cold objects. So the
+// voters that are unreachable or lack objects must be too few to form a majority on their own.
 func (p *movePlanner) coldObjectsSafe(voters []string) bool {
 	lacking := 0
 	for _, id := range voters {

@@ -20,7 +20,7 @@ func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Gr
 // Thresholds for splitting a group.
 const (
 	maxStreams = 250_000 // per group; splitting this many streams pauses writes for about 0.1 s
-	maxBytes   = 1 << 40 // per group with at least fewStreams streams, since a split cannot divide a stream
+	maxBytes   = 1 << 40 // per group; ignored below fewStreams streams, since a split cannot divide a stream
 	fewStreams = 100
 	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
 )
@@ -109,8 +109,8 @@ func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	}
 }
 
-// AfterSplit returns the input as it would be after the split. The child starts on the parent's nodes with half of
-// its load, or with all of it if s.All is set.
+// AfterSplit returns the input as it would be after the split. The child starts on the parent's nodes. It takes half
+// of the parent's load, or all of it if s.All is set.
 func (v Input) AfterSplit(s Split) Input {
 	v.Groups = slices.Clone(v.Groups)
 	parent := &v.Groups[s.Group]

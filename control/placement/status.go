@@ -32,7 +32,7 @@ type MemberStatus struct {
 	Replaced  bool             `json:"replaced,omitempty"` // it is leaving so that a new data directory can take over its node id
 	Zone      string           `json:"zone,omitempty"`
 	Reachable bool             `json:"reachable"`
-	Gone      bool             `json:"gone,omitempty"` // unreachable for so long that its groups are reassigned
+	Gone      bool             `json:"gone,omitempty"` // unreachable for so long that other members get its replicas
 	Unfit     string           `json:"unfit,omitempty"`
 	Cold      Cold             `json:"cold,omitzero"`
 	Health    Health           `json:"health,omitzero"`
@@ -43,7 +43,7 @@ type MemberStatus struct {
 	Votes     int              `json:"votes"`    // number of groups in which it is a voter
 	Learns    int              `json:"learns"`   // number of groups in which it is a learner
 	CaughtUp  int              `json:"caughtUp"` // number of groups in which it has caught up
-	Lag       uint64           `json:"lag"`      // its largest lag in any group, in log entries
+	Lag       uint64           `json:"lag"`      // most log entries by which it trails the leader in any group
 }
 
 // GroupStatus is a group as its leader describes it.

@@ -72,8 +72,8 @@ type View struct {
 	Splitting bool      // a split is in progress
 }
 
-// wants reports whether the member should be a voter of the group. Without replica sets, that is every member that is
-// not leaving the cluster. With replica sets, it is every member in the group's set, even one that is leaving. A
+// wants reports whether the member should be a voter of the group. Without replica sets, every member should, unless it
+// is leaving the cluster. With replica sets, every member in the group's set should, even one that is leaving. A
 // leaving member stays in the set until Plan removes it, because there may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
@@ -105,8 +105,9 @@ func (v View) member(id string) Member {
 	return Member{ID: id, State: membership.Leaving}
 }
 
-// Unserved returns the groups that this node cannot serve. A group is unserved if no reachable member reports that it
-// leads the group. It is also unserved if this node has a replica of it that knows a different leader, or none.
+// Unserved returns the groups that this node cannot serve. A group is unserved in two cases:
+//   - No reachable member reports being its leader.
+//   - A member does, but this node's replica of the group (in own) follows a different leader, or none.
 func (v View) Unserved(own []Replica) (groups []uint32) {
 	follows := make(map[uint32]string, len(own))
 	for _, o := range own {
@@ -165,7 +166,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	}
 	replicas := make([]Replica, slots.groups(r.Groups, own, reports))
 	for id := range replicas {
-		replicas[id].Group = uint32(id) // for groups without a local replica
+		replicas[id].Group = uint32(id) // a placeholder, which the next loop overwrites if there is a local replica
 	}
 	for _, o := range own {
 		replicas[o.Group] = o

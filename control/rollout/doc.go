@@ -7,7 +7,8 @@
 //
 // Invariants:
 //   - a node is stopped only when it leads no group, and all members are reachable and have caught up;
-//   - only the process whose boot id the plan recorded is stopped, never a later process of the same node;
+//   - a restarted node is not stopped again: the plan records the boot id of the process to stop (Node.Boot), which
+//     tells it from later processes of the same node;
 //   - a rollout takes down at most one node at a time.
 //
 // The package does not know how nodes are started: either the caller supplies a command, or a supervisor starts

@@ -72,8 +72,8 @@ func (e *Executor) Run(ctx context.Context, p Plan) error {
 	return nil
 }
 
-// step polls and acts until step i is complete. It does not repeat a start command that has succeeded, even if the
-// process is slow to come up.
+// step checks step i repeatedly until it is complete, and performs the action that each check calls for. But it does
+// not repeat a start command that has succeeded, even if the process is slow to come up.
 func (e *Executor) step(ctx context.Context, p Plan, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()

@@ -19,8 +19,8 @@ type Observation struct {
 // down reports whether the node's process has exited. That is clear if nothing listens on its admin port.
 //
 // In a container, the host disappears together with the process. So an unreachable host also counts as down, provided
-// that the process was asked to stop and the other members cannot reach it either. Without these two conditions, a
-// wrong host name or a local network fault would look like an exit.
+// that the process was asked to stop (n.Boot is set) and the other members cannot reach the node either. Without these
+// two conditions, a wrong host name or a local network fault would look like an exit.
 func (s Observation) down(n Node) bool {
 	if errors.Is(s.NodeErr, ErrDown) {
 		return true

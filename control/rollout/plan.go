@@ -32,8 +32,8 @@ func verbs() []Verb { return []Verb{Verify, Drain, Stop, Start, CatchUp, Undrain
 type Node struct {
 	ID    string `json:"id"`
 	Admin string `json:"admin"` // URL of its admin port
-	// Boot is the boot id of the process to stop, which distinguishes it from the node's later processes. It is
-	// recorded before the stop is requested.
+	// Boot identifies the process to stop: each process of a node reports a different boot id. Boot is "" until it is
+	// recorded, which happens before the stop is requested.
 	Boot string `json:"boot,omitempty"`
 }
 

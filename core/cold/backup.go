@@ -33,7 +33,7 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 			continue
 		}
 		if r.Term() != r.published.term {
-			return false // new object numbers would belong to a term whose root is not claimed yet
+			return false // this node must claim the root for the new term before it numbers objects in that term
 		}
 		if n.Gone {
 			if err := manifest.DeleteBackup(ctx, w.claim.Load().roots, n.BackupID, r.ID()); err != nil {
@@ -62,7 +62,8 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
-		// Lost tables and metadata entries, unlike stream data, can be rewritten from the state.
+		// A missing object holds the checkpoint's tables or metadata entries. Unlike stream data, these can be rewritten
+		// from the group's state, so write another checkpoint that does so.
 		r.rewriteTables, r.published.metadata = true, unknownVersion
 		missing, ok = w.checkedCheckpoint(ctx, r)
 	}

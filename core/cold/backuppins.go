@@ -142,14 +142,14 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 }
 
 // hasOnlyLiveDigests reports whether the digests in a group's part of a backup are free of deleted bytes. A scrub uses
-// it to find the backups that still hold such bytes. The result is false after an error.
+// it to find the backups whose digests still hold deleted bytes. The result is false after an error.
 //
 // A digest can reveal stream data. Each stream entry stores the internal state of a running SHA-256 hash, which
 // includes up to 63 of the stream's last bytes in clear text. The state argument, the group's current state, shows
 // whether those bytes have been deleted or trimmed since the backup.
 //
-// Each of the part's tables is read separately. A merged read would return only each stream's newest entry, although
-// the older entries are still stored.
+// Each of the part's tables is read separately. Reading them together would return only each stream's newest entry, and
+// miss the digests in older entries, which the backup still stores.
 func (l *backupLoader) hasOnlyLiveDigests(ctx context.Context, n BackupNote, group uint32, state *stream.Snapshot) bool {
 	if l.parts.load(ctx, l.claim.Load(), n, group) != nil {
 		return false
@@ -192,9 +192,9 @@ const partsCacheTime = time.Minute
 //   - objects of this group that its descendants' parts need. Descendants are the groups that were split from it,
 //     directly or not.
 //
-// Normally a descendant protects the second kind itself, by holding a shared object reference. But when the cluster is
-// restored from the object store, that reference is dropped if no live stream uses the object. A backup may still need
-// the object then. So the group that owns the object must keep it.
+// Normally a descendant keeps such an object from being deleted, by holding a shared object reference. But when the
+// cluster is restored from the object store, that reference is dropped if no live stream uses the object. A backup may
+// still need the object then. So the group that owns the object must keep it.
 func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err

@@ -71,7 +71,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	table, err := cp.storeCut(ctx, r, cut, merged)
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
-		// An earlier table is unreadable, so write all entries anew.
+		// If an earlier table is unreadable, the next checkpoint must write all entries anew.
 		r.rewriteTables = r.rewriteTables || isLost(err) || errors.Is(err, manifest.ErrDamaged)
 		return false
 	}
@@ -209,7 +209,8 @@ const childRootPoll = time.Second
 // next root will omit the streams that moved to the child. Until the child writes a root, the parent's old root is the
 // only checkpoint of those streams. So the parent waits until both hold:
 //   - the child has its own root;
-//   - the heartbeat lists the child, so that readers can find that root.
+//   - the heartbeat lists the child, so that readers can find that root. The final checkpoint at shutdown does not wait
+//     for this.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	c, root := cp.claim.Load(), &r.published.root
 	if len(cut.MovedSlots()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {

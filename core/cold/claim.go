@@ -13,7 +13,8 @@ import (
 )
 
 // claim holds what is needed to write the manifest: the object store and that store's identity. A node creates its
-// claim only after it has verified that the store belongs to its cluster.
+// claim only after it has verified that the store belongs to its cluster. This claim on the whole store is distinct
+// from the claim on one group's root (see rootClaimer).
 type claim struct {
 	roots objstore.Conditional
 	store manifest.Identity

@@ -127,7 +127,7 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 // copyRanges starts a background task that plans a group's next compacted object and reads the ranges for it.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examined.marks
-	if !c.hasManifest { // with a manifest, objects also hold tables, which Plan would mistake for unreferenced bytes
+	if !c.hasManifest { // with a manifest, objects also hold checkpoint tables, which Plan would take for unused bytes
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
 	var ranges []coldobject.Range
@@ -150,8 +150,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// A scrub waits until no readable stale object has live ranges left, so record whether that is the case.
-		// compaction.Plan chooses such objects before all others, so none is left if this plan reads no stale object.
+		// Record whether all readable stale objects are now without live ranges, because a scrub waits for that.
+		// compaction.Plan empties stale objects first, so they all are if this plan reads none of them.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at

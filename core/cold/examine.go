@@ -27,7 +27,7 @@ type examined struct {
 	left  []uint64 // objects still to examine today
 	marks compaction.Marks
 	all   bool // the next examination covers all objects, not only that day's subset
-	clean bool // the examination is done, and no readable stale object has live ranges left
+	clean bool // the examination is done, and compaction has no readable stale object left to copy live bytes from
 }
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
@@ -41,7 +41,8 @@ func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day
 // leads the group.
 func (r *replica) examineAll() { r.compaction.examined.all, r.compaction.due = true, time.Time{} }
 
-// tables returns the objects that hold the tables of the group's root, or nil if this node has not claimed that root.
+// tables returns the cold objects that hold the tables of the group's latest checkpoint. It returns nil if this node
+// has not claimed the root that describes that checkpoint.
 func (r *replica) tables() []uint64 {
 	if r.published == nil {
 		return nil
@@ -112,9 +113,9 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	})
 }
 
-// isStale reports whether an object holds deleted or trimmed bytes, or an obsolete table of a checkpoint. Only the root
-// knows which tables are in use; the group's state does not. So the caller sets hasTable if the current root references
-// a table in this object.
+// isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint table that is no longer in use.
+// Only the root knows which tables are in use; the group's state does not. So the caller sets hasTable if the current
+// root references a table in this object.
 func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
 		if e.Name == tableName {

@@ -45,7 +45,7 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	all.SetLimit(finalAtOnce)
 	var mu sync.Mutex
 	var failed []uint32
-	for _, r := range slices.Backward(f.replicas.all) { // highest group first, because the parent of a split waits for its child's root
+	for _, r := range slices.Backward(f.replicas.all) { // highest number first: a split's parent waits for its child's root
 		if term := terms[r.ID()]; term != 0 {
 			all.Go(func() error {
 				if !f.finish(ctx, r, term) {
@@ -130,8 +130,8 @@ func (r *replica) isFinal() bool {
 // this root with a new checkpoint. But a leader on release 0.2 writes no checkpoint if the group's state is at the
 // root's log index.
 //
-// So if the root has such objects, markFinal lowers the root's log index by one. The root then looks outdated, and the
-// next leader replaces it. markFinal never lowers the index below that of the previous root.
+// So if the root references such uncommitted data, markFinal lowers the root's log index by one. The root then looks
+// outdated, and the next leader replaces it. markFinal never lowers the index below that of the previous root.
 func (r *replica) markFinal(next *manifest.Root) {
 	g, stopped := r.Group.(*stoppedGroup)
 	if !stopped {

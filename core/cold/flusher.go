@@ -41,7 +41,7 @@ const (
 // Options configure a Flusher. Store, Reader and Budget are required.
 type Options struct {
 	Store  objstore.Store
-	Reader *Reader // for the same object store; its pins delay deletions
+	Reader *Reader // reads from the same store as Store; objects that it has pinned are not deleted yet
 	Budget *Budget
 	Logger *slog.Logger // nil disables logging
 
@@ -50,8 +50,8 @@ type Options struct {
 	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
 	ScanEvery   time.Duration // interval between scans for orphans; 0 means DefaultScanEvery
 
-	// Compress reports whether a group's new objects may be compressed. It must return false while a node or edge that
-	// reads the objects may run a release without support for compression. If the field is nil, no objects are
+	// Compress reports whether a group's new objects may be compressed. It must return false as long as any node or
+	// edge that reads the objects might run a release that cannot decompress them. If the field is nil, no objects are
 	// compressed. The function must not block, and may be called concurrently.
 	Compress func(group uint32) bool
 	// Movable returns how many of a group's flushed ranges a compaction may move to a new object now. The limit
@@ -195,8 +195,8 @@ func (f *Flusher) Run(ctx context.Context) {
 	}
 }
 
-// advanceTask drives the flusher's background tasks, which run one at a time. If a task has been started,
-// advanceTask handles its result if it has ended. If none has been started, advanceTask starts the next one that is
+// advanceTask drives the flusher's background tasks, which run one at a time. If there is a current task, advanceTask
+// checks whether it has ended, and if so handles its result. If there is none, advanceTask starts the next task that is
 // due. Reading a backup has priority over compaction.
 func (f *Flusher) advanceTask(ctx context.Context) {
 	if f.tasks.busy() {

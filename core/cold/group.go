@@ -40,8 +40,9 @@ type Publishable interface {
 	// Claimed is called after this replica has claimed the group's root in the given term. The claim has overwritten a
 	// root that an earlier leader wrote, and replacedID is the ID of that leader's span in the lineage.
 	//
-	// The implementation must pass term and replacedID to manifest.Lineage.Pin. The lineage then keeps the span of this
-	// leadership, without which Lineage.CheckRoot would reject the new root, and may drop the earlier leader's span.
+	// The implementation must pass term and replacedID to manifest.Lineage.Pin. The lineage then keeps this
+	// leadership's span, which Lineage.CheckRoot needs to accept the new root. The earlier leader's span may then be
+	// dropped.
 	Claimed(ctx context.Context, term uint64, replacedID string)
 	// Confirm returns nil if this replica is still the leader.
 	Confirm(ctx context.Context) error

@@ -81,7 +81,7 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 //
 // A listing can omit an object that is being migrated between stores. So if the listing lacks a key, absent checks that
 // key with Stat. One confirmed loss already makes the checked root unusable. So once Stat has confirmed that an object
-// is missing, absent calls it no more, and trusts the listing for the remaining keys.
+// is missing, absent stops calling Stat, and trusts the listing for the remaining keys.
 func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string, err error) {
 	for _, key := range keys {
 		id, _ := coldobject.ParseAnyKey(key)

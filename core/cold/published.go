@@ -54,12 +54,12 @@ type published struct {
 	writer   *manifest.Writer
 	term     uint64
 	root     manifest.Root
-	metadata uint64      // version of the metadata entries that the root has
+	metadata uint64      // version of the metadata entries in the root (see Cut.MetadataVersion)
 	base     stream.Base // the checkpoint that the next, incremental one builds on
-	current  bool        // this leader wrote the root or found it up to date, so it has no uncommitted stream data
+	current  bool        // this leader wrote the root or found it up to date, so the root names no uncommitted stream data
 	due      time.Time
 
-	unproposed []string             // keys of table and metadata objects, which are uploaded but not committed through Raft
+	unproposed []string             // keys of table and metadata objects uploaded since advance; never proposed to Raft
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
 
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
@@ -96,8 +96,8 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 // releaseGarbage schedules the deletion of the objects that the cut lists as garbage.
 //
 // Call it instead of advance when a checkpoint finds that no stream has changed, and so writes no new root. The stored
-// root then describes the same streams as the cut. So the root needs a garbage object only if that object holds one of
-// its tables, and releaseGarbage skips such objects.
+// root then describes the same streams as the cut, so none of the root's streams has bytes in a garbage object. But such
+// an object may still hold one of the root's tables. releaseGarbage skips those objects.
 func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 	named := p.root.Keys()
 	for _, object := range cut.Garbage() {

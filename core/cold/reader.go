@@ -235,9 +235,9 @@ func (p *pins) open(group uint32) *era {
 	return eras[len(eras)-1]
 }
 
-// settle ends the waits of those callers of retire for which all earlier reads have finished. It goes through the
-// group's eras from the oldest, and stops at the first that still has readers. It notifies the caller that waits for
-// each finished era, and removes that era. The newest era always stays, because it counts new reads.
+// settle removes the group's eras that have no readers left, and notifies the caller of retire that waits for each. It
+// starts with the oldest era, and stops at the first that still has readers. The newest era always stays, because it
+// counts new reads.
 func (p *pins) settle(group uint32) {
 	eras := p.groups[group]
 	for len(eras) > 1 && eras[0].readers == 0 {

@@ -29,7 +29,7 @@ type reclaimer struct {
 // tells the Budget after how many more appended bytes to wake the flusher again.
 func (c *reclaimer) reclaim(ctx context.Context) {
 	for ctx.Err() == nil {
-		grown := c.budget.grown.Load() // read before memory is measured, so that later appends count towards the alarm
+		grown := c.budget.grown.Load() // read before memory is measured, so that the alarm set below misses no append
 		c.evictor.free(Group.Evict)
 		unflushed, fullest := c.pickGroup()
 		if !c.overWatermark(unflushed) && !c.fillsObject(fullest) {
@@ -132,7 +132,7 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	}
 	ctx, end := c.trace(ctx, r.ID())
 	defer end()
-	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction reads them in name order
+	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction later reads an object's chunks in name order
 	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
 }
 
@@ -150,9 +150,9 @@ func (c *reclaimer) mayFlush(ctx context.Context, r *replica) bool {
 		return true
 	}
 	// Always claim the root of the lowest-numbered group first. This matters if two nodes run on copies of the same
-	// data directory. A node stops when it loses a claim to the other. With a fixed order, both compete for the same
-	// root first, so one stops and the other goes on. With different orders, each could win one root and lose another,
-	// and both would stop.
+	// data directory. A node stops when the other node wins a claim against it. With a fixed order, both compete for
+	// the same root first, so one stops and the other goes on. With different orders, each could win one root and lose
+	// another, and both would stop.
 	if first := c.replicas.all[0]; first != r && !first.backoff.Closed(time.Now()) {
 		if term := first.Term(); term != 0 {
 			c.roots.tryClaim(ctx, first, term)

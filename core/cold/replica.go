@@ -24,7 +24,7 @@ type replica struct {
 
 	backoff           backoff.Gate // pauses the group's jobs after a failed proposal
 	published         *published   // nil unless this node has claimed the group's root
-	compactionPending bool         // a compaction has taken a number for its new object, but not committed the object yet
+	compactionPending bool         // a compaction has allocated an object number, but not committed that object yet
 	rewriteTables     bool         // the next checkpoint must write a full table, e.g. because the old tables hold deleted bytes
 
 	sweep      sweepState
@@ -71,7 +71,7 @@ func (r *replica) canPublish(now time.Time) bool {
 	return r.published != nil && !r.backoff.Closed(now) && !r.compactionPending
 }
 
-// replicaSet holds the groups of a Flusher. Its methods add, remove and known are safe for concurrent use.
+// replicaSet holds the groups of a Flusher. Any goroutine may call the methods named add, remove and known.
 type replicaSet struct {
 	log   *slog.Logger
 	count *FlushStats

@@ -122,9 +122,9 @@ func (sc *scrubber) busy(r *replica) string {
 	return ""
 }
 
-// beginScrub is the scrub step that follows scrubDigests. It writes a checkpoint with one full table, because the older
-// tables may still have the entries of deleted streams. It also schedules a search for deleted bytes in all of the
-// group's objects.
+// beginScrub is the scrub step that follows scrubDigests. It writes a checkpoint with all stream entries in one new
+// table, because the tables of earlier checkpoints may still have the entries of deleted streams. It also schedules a
+// search for deleted bytes in all of the group's objects.
 func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
@@ -158,8 +158,9 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	// Fill in the report before the checkpoint is written. A child group may drop its reference to an object at any
-	// time. In this order, the report still counts that reference, or the checkpoint lists the object as garbage.
+	// Fill in the report before the checkpoint is written, because a child group may drop its reference to an object at
+	// any time. If it does so before the report, the checkpoint lists the object as garbage. Otherwise the report counts
+	// the reference. In the opposite order, both could miss the object.
 	state := r.Freeze()
 	r.scrub.report.describe(state, r.compaction.examined.marks.Unreadable)
 	state.Release()
@@ -268,7 +269,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)
 		if !ok {
-			continue // an object with metadata entries holds no stream bytes
+			continue // not a cold object's key: the object holds metadata entries, and no stream bytes
 		}
 		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
 		switch {

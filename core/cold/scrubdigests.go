@@ -12,8 +12,8 @@ import (
 // The scrub steps in this file handle deleted bytes in digests.
 
 // scrubDigests is the scrub step that removes trimmed bytes from the digests of the group's streams. A digest can hold
-// such bytes, because SHA-256 buffers up to 63 bytes of input in clear text. The bytes stay while any member runs a
-// release that cannot remove them. The scrub's report then lists the affected streams.
+// such bytes, because SHA-256 buffers up to 63 bytes of input in clear text. The step cannot remove them while any
+// member runs a release without support for that. The scrub's report then lists the streams that still hold such bytes.
 func (sc *scrubber) scrubDigests(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, group := r.scrub, r.ID()
 	if s.digestsScrubbed || sc.digests == nil {

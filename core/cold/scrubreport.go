@@ -18,7 +18,7 @@ type ScrubReport struct {
 	Forked  Sample   // deleted or trimmed streams whose bytes are kept for their forks
 	Expired Sample   // expired streams whose bytes are kept until their grace period ends
 	Digests Sample   // streams whose digest keeps trimmed bytes, because some member's release cannot remove them
-	Damaged Sample   // keys of objects that cannot be read, and therefore not rewritten
+	Damaged Sample   // keys of objects that cannot be read, and so cannot be rewritten without the deleted bytes
 	Backups []string // names of the backups that keep objects with deleted bytes
 	Lent    int      // references of child groups to this group's objects; a referenced object cannot be deleted
 

@@ -35,10 +35,10 @@ func (f *Flusher) Scrub() (ticket uint64) {
 }
 
 // Scrubbed reports the progress of the request for which Scrub returned the given ticket. The result has one report for
-// each group whose scrub began after that call, sorted by group.
+// each group whose scrub began after that call of Scrub, sorted by group.
 //
-// Each call also keeps the request active for another scrubLease. So while the caller keeps polling, this node also
-// scrubs the groups that it begins to lead.
+// Each call of Scrubbed keeps the request active for another scrubLease. So while the caller keeps polling, this node
+// also scrubs the groups that it begins to lead.
 func (f *Flusher) Scrubbed(ticket uint64) (reports []ScrubReport) {
 	defer f.Kick()
 	s := &f.scrubs

@@ -30,8 +30,8 @@ type sweeper struct {
 	reclaim   func(context.Context)
 	kick      func()
 
-	// Uploads and deletions have separate backoffs: when uploads fail because the store is full, deletions must
-	// continue.
+	// puts and deletes are the backoffs for failed uploads and failed deletions. They are separate because deletions
+	// must continue when uploads fail on a full store.
 	puts    *storeGate
 	deletes storeGate
 	scanAt  time.Time // time of the next scan for orphans
@@ -113,8 +113,8 @@ func (s *sweeper) resetScans() {
 	}
 }
 
-// collect deletes a batch of garbage, and reports whether it called the object store. It selects the batch, and returns
-// early if reads may still use it. A later call then continues with the same batch.
+// collect selects a batch of garbage and deletes it, and reports whether it called the object store. If reads in
+// progress may still use the batch, collect deletes nothing yet. A later call then continues with the same batch.
 //
 // collect first deletes the objects from the store, and only then removes them from the group's garbage list. So after
 // a crash, that list still has every object that remains to be deleted.
@@ -151,7 +151,7 @@ func (r *replica) checkUnneeded(key string) {
 	invariants.Check(!slices.Contains(r.published.root.Keys(), key), "the root names no object that is deleted")
 	if id, ok := coldobject.ParseKey(key); ok {
 		// Only a leader's state is up to date. If this node has lost the leadership, its state may still reference the
-		// object, which is not a bug. So check the leadership both before and after the call of Refers.
+		// object, which is not a bug. So check that it still leads in the same term, both before and after Refers.
 		term := r.published.term
 		needed := r.Term() == term && r.Refers(id.In(r.ID())) && r.Term() == term
 		invariants.Check(!needed, "no stream has bytes in an object that is deleted")

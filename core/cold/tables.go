@@ -55,7 +55,8 @@ func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool
 	return true
 }
 
-// storeCut uploads the cut's unflushed bytes and a new table, and returns that table.
+// storeCut uploads the unflushed bytes of a cut (an immutable view of the group's state) and a new table with the cut's
+// stream entries. It returns that table.
 //
 // The argument named "merged" lists the older tables that the new one replaces. The new table combines their stream
 // entries with those of the cut. If both have an entry for a stream, the cut's entry wins.

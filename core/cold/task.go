@@ -41,7 +41,7 @@ func (t *taskRunner) poll() {
 		then := t.task.then
 		t.task = nil
 		then(err)
-		t.kick() // for the next task
+		t.kick() // wake Flusher.Run, so that it can start the next task
 	default:
 	}
 }

@@ -18,7 +18,7 @@ import (
 // uploader builds cold objects, puts them into the object store and commits their locations.
 type uploader struct {
 	store       objstore.Store
-	claim       *atomic.Pointer[claim] // holds nil until the store is verified (see putsBlocked); nil without a manifest
+	claim       *atomic.Pointer[claim] // nil without a manifest; Load returns nil until the store is verified (see putsBlocked)
 	objectBytes int64                  // target payload of an object
 	compress    func(group uint32) bool
 	count       *FlushStats

@@ -85,11 +85,11 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 }
 
 // precheck looks up the stream, and returns an error if the append is certain to fail. That saves reading a large body
-// in vain. The append is certain to fail if the stream is missing, deleted or closed. For a closed stream, precheck
-// also returns the tail.
+// in vain. It rejects an append to a missing, deleted or closed stream. For a closed stream, it also returns the tail.
 //
-// An append with a producer id is never rejected as closed. It may be a retry of an append that is already stored, and
-// such a retry succeeds even on a closed stream. precheck also returns no error if the lookup fails or takes too long.
+// Two kinds of append are not rejected as closed. One with a producer id may be a retry of an append that is already
+// stored, and such a retry succeeds even on a closed stream. One that expects a different stream identity is left to
+// fail later. precheck also returns no error if the lookup fails or takes too long.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)
 	defer cancel()

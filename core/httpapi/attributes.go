@@ -134,7 +134,7 @@ func parseAttributes(text []byte) ([]byte, error) {
 }
 
 func decodeAttributes(text []byte) (known knownAttributes, err error) {
-	var fields map[string]json.RawMessage // decoding into a struct would also accept "Title"
+	var fields map[string]json.RawMessage // not a struct, whose field names would match in any case, e.g. "Title"
 	if err = decode(text, &fields); err != nil || fields == nil {
 		return known, errAttributes
 	}

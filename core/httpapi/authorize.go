@@ -34,7 +34,7 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 
 // ask is the part of Ask that consults the access policy. It is enough for further checks in a request that has already
 // passed Ask. Unlike Ask, it does not record which client uses the connection, and it does not fill in an empty
-// Grant.Client.
+// Grant.Client. If refuseAfterAsk has marked r as invalid, ask returns that error in place of a grant or "not found".
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)

@@ -28,8 +28,8 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	// The following fields are set only for the body of an append. They avoid reading a large body in vain. When the
-	// body is about to grow beyond smallBody, appender.precheck tests whether the append is certain to fail.
+	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before
+	// memory is reserved for a body above smallBody, appender.precheck tests whether the append is certain to fail.
 	//
 	// b.appends is the command to test. If the stream turns out to be closed, b.tail is set to the stream's tail, which
 	// the error response needs.

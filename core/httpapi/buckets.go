@@ -158,7 +158,7 @@ func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ ta
 type listQuery struct {
 	prefix, after string
 	limit         int
-	client        string // the client that is charged (access.Grant.Client)
+	client        string // whose limits the request counts against (access.Grant.Client)
 }
 
 // maxListed is both the maximum and the default number of items in one response to a list request.
@@ -258,7 +258,7 @@ func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, 
 }
 
 const (
-	purgeTime        = 30 * time.Second // limit for one request; the client repeats the request to continue
+	purgeTime        = 30 * time.Second // limit for one purge request; the client repeats the request to continue
 	purgePause       = 100 * time.Millisecond
 	purgeConcurrency = 32 // streams deleted at a time
 )

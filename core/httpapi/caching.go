@@ -16,7 +16,7 @@ type caching struct {
 	page   []string // a page that never changes, because the URL's offset identifies its bytes
 	first  []string // a page from position 0, which changes if the stream is recreated
 	tail   []string // a page that must be revalidated on each use, such as one that ends at an open stream's tail
-	poll   []string // a long-poll response that ends at an open stream's tail; collapsed requests may share it
+	poll   []string // a long-poll response at an open stream's tail; a cache may give it to all clients that wait
 	events []string // SSE
 }
 
@@ -85,7 +85,7 @@ func (c *caching) control(q *query, page *store.Page) []string {
 		return c.poll
 	case page.AtTail && !page.Info.Closed, page.Info.Expiry.TTL >= 0:
 		return c.tail
-	case q.earliest() && page.From > 0: // after another trim, a cached copy could point to a trimmed offset
+	case q.earliest() && page.From > 0: // after a further trim, a cached page could return a trimmed next offset
 		return c.tail
 	case from.Position == 0:
 		return c.first

@@ -61,8 +61,8 @@ func ifMatch(head http.Header) (*stream.Condition, error) {
 }
 
 // streamCondition converts the tags of an If-Match header into a condition: the stream's entity tag must be one of
-// them. A weak tag never matches, but it is kept. Otherwise a header with only weak tags would become an empty
-// condition, which always holds.
+// them. A weak tag never matches, but it stays in the condition. If it were dropped, a header with only weak tags would
+// become an empty condition, which always holds.
 //
 // streamCondition returns nil if there are no tags. It also returns nil for "If-Match: *", which only requires that the
 // stream exists. That needs no condition, because a request for a missing stream fails anyway.
@@ -155,9 +155,9 @@ func resultTag(result *stream.Result) string {
 
 // appendedTag returns the entity tag that a stream had right after an append, or "" if that tag is unknown.
 //
-// If a producer retries an append that is already stored, it must get the tag from after the original append. The
-// stream's current tag would be wrong, because others may have written in between. If the client then sent the current
-// tag in If-Match, its next append would succeed although it has not seen those writes.
+// If a producer retries an append that is already stored, it must get the tag from after the original append, or no tag.
+// The stream's current tag would be wrong, because others may have written in between. With that tag in If-Match, the
+// producer's next append would succeed although the producer has not seen those writes.
 func appendedTag(c *stream.Command, result stream.Result) string {
 	if isLateDuplicate(c, &result) {
 		return ""

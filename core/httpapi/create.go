@@ -132,8 +132,8 @@ func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)
 }
 
-// maxTTL is the longest TTL, in seconds. Even in milliseconds, such a TTL is an integer that JavaScript represents
-// exactly (see maxInteger).
+// maxTTL is the longest TTL, in seconds. It is chosen so that JavaScript can represent any TTL exactly, even after
+// converting it to milliseconds (see maxInteger).
 const maxTTL = maxInteger / 1000
 
 // parseExpiry parses Stream-TTL or Stream-Expires-At, and refuses both together.

@@ -67,9 +67,9 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 //   - the client needs its own Stream-Cursor value;
 //   - the change has no data.
 //
-// A change without data needs its own encoding because it may close a fork that has no bytes of its own. The tail of
-// such a fork is at the end of its inherited bytes, so the tail's offset must have the source's incarnation. The shared
-// encoding would put the fork's incarnation into that offset.
+// The last case is for a change that closes a fork which has only inherited bytes. Offsets in inherited bytes carry the
+// source's incarnation, and so must the offset of such a fork's tail. The shared encoding would put the fork's
+// incarnation into that offset.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil

@@ -143,9 +143,9 @@ func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page 
 
 // serveEvents starts to send SSE events to the live reader f, beginning with the given page.
 //
-// Over HTTP/1.1 it hijacks the connection and returns at once, while f keeps sending in the background. That lets
-// net/http free its memory for the connection. If hijacking is not supported, as in HTTP/2, serveEvents returns only
-// after the last event.
+// Over HTTP/1.1 it hijacks the connection and returns at once, while f keeps sending in the background. net/http can
+// then free the memory that it holds for the connection. If hijacking is not supported, as in HTTP/2, serveEvents
+// returns only after the last event.
 func (h *sseHandler) serveEvents(w http.ResponseWriter, r *http.Request, f *liveReader, page *store.Page) {
 	if r.ProtoMajor == 1 {
 		raw, err := h.conns.hijack(w)

@@ -62,7 +62,7 @@ type followRequest struct {
 	h        *followHandler
 	grant    access.Grant
 	slot     *slot
-	refusals reservation // memory for the error events of a list's unreadable streams, until they are sent
+	refusals reservation // memory for listed streams that the client may not read, until their error events are sent
 	client   follow.Client
 	list     *follow.List // nil if the request follows a prefix
 
@@ -213,7 +213,7 @@ func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix s
 	defer to.end()
 	warned := false
 	defer f.grant.Watch(true, func() {
-		if cancel(); warned { // the previous call did not end the request, so a write is blocked on the client
+		if cancel(); warned { // an earlier call of this callback did not end the request, so a write is blocked
 			to.Interrupt()
 		}
 		warned = true

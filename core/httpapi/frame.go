@@ -11,7 +11,7 @@ import (
 type frame struct {
 	wire    []byte
 	control int // index in wire where the control event starts; 0 if there is no data event
-	held    int // number of bytes omitted at the end because they are an incomplete character
+	held    int // number of bytes left out at the end of the data, because they are an incomplete UTF-8 character
 }
 
 // encoder encodes a stream change for SSE. Its result is always a *frame. The result type is any because

@@ -37,8 +37,8 @@ type Handler struct {
 	follows *followHandler
 	control *controlHandler
 
-	// parts maps the name of each subresource to its handler. A handler must ask the access policy before it reads the
-	// body or acts. If it returns an error, it has written no response.
+	// parts maps the name of each subresource (target.part) to its handler. A handler must ask the access policy before
+	// it reads the body or acts. A handler that returns an error has written no response.
 	parts map[string]func(http.ResponseWriter, *http.Request, target) error
 }
 
@@ -120,8 +120,8 @@ func (h *Handler) Drain(ctx context.Context) error { return h.tracker.drain(ctx)
 // Root is the path below which streams of the built-in bucket live.
 const Root = "/v1/stream/"
 
-// reserved is the path segment after Root that never names a stream. The subscription API and the subresources of the
-// built-in bucket's streams are below it.
+// reserved is the path segment after Root that never names a stream. Below this segment are the subscription API and
+// the subresources of the built-in bucket's streams.
 const reserved = "__ds"
 
 // ServeHTTP serves one request.

@@ -81,7 +81,8 @@ func (s *liveStreams) release() {
 
 // isProxied reports whether a request came through a proxy. Such requests are exempt from the per-connection limit on
 // live reads, because a proxy's connection carries many clients, and the proxy opens another connection when one is
-// full. A client that pretends to be a proxy delays only its own requests.
+// full. The headers can be forged, but a client that does so can only fill its own connection, and so delay its own
+// requests.
 func isProxied(head http.Header) bool {
 	return head["X-Forwarded-For"] != nil || head["X-Forwarded-Proto"] != nil || head["Forwarded"] != nil || head["Via"] != nil
 }

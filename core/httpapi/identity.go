@@ -42,8 +42,8 @@ func (ids identities) set(head http.Header, info *stream.Info) {
 }
 
 // describeCreation sets the response headers that give a stream's identity and creation time. The identity lets a
-// client tell the stream from others of the same name. But a copy made by "ursula stream copy" has the same identity as
-// the original, although the original's offsets are not valid in it. The creation time tells those two apart.
+// client tell the stream from others of the same name. The creation time lets it tell a copy made by "ursula stream
+// copy" from the original: both have the same identity, but the original's offsets are not valid in the copy.
 func (ids identities) describeCreation(head http.Header, info *stream.Info) {
 	ids.set(head, info)
 	head[hCreatedAt] = []string{time.UnixMilli(info.Created).UTC().Format("2006-01-02T15:04:05.000Z")}

@@ -162,7 +162,8 @@ func checkHeaders(response, request http.Header, on routes) error {
 		switch known := knownHeaders[i]; {
 		case known.ignored&on != 0:
 			ignored = append(ignored, name)
-		case name == hRecordMatch && on == createStream && slices.Equal(values, []string{"0"}): // always true for a new stream
+		case name == hRecordMatch && on == createStream && slices.Equal(values, []string{"0"}):
+			// Allowed, because a new stream always has 0 records.
 		case known.honoured&on == 0:
 			return fmt.Errorf("%w: %s is not supported on this request: %s", errHeader, name, known.where)
 		case name != hIfMatch && name != hIfNoneMatch && slices.ContainsFunc(values[1:], func(v string) bool { return v != values[0] }):
@@ -187,7 +188,7 @@ func checkParameters(response http.Header, query string, on routes) error {
 	var ignored []string
 	for pair := range strings.SplitSeq(query, "&") {
 		i := parameterOf(pair)
-		if i < 0 || pair == "offset=" && on != readStream { // an empty offset has no meaning, so it is safe to ignore
+		if i < 0 || pair == "offset=" && on != readStream { // except on a stream read, an empty offset counts as absent
 			continue
 		}
 		known := knownParameters[i]

@@ -32,7 +32,7 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 	limit := min(int64(len(listed))*stream.MaxAttributes, maxListedAttributes)
 	mem := reservation{memory: h.responses, client: client, isLarge: 2*limit > smallBody}
 	defer mem.release()
-	// Reserve limit twice. One half holds the attributes in the list. The other half holds the attributes that
+	// Reserve 2*limit bytes. One half holds the attributes already in list. The other half holds the attributes that
 	// addWithAttributes is fetching, and afterwards the JSON text of the response.
 	if err := mem.growTo(r.Context(), 2*limit); err != nil {
 		return err

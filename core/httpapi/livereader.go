@@ -129,7 +129,8 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 		if page != nil {
 			before := r.enc.pos
 			more := r.sendPage(ctx, page, first)
-			// If Age is not 0, the page's tail may be outdated. Read again until such a page brings no new data.
+			// A nonzero Age means that the page's Info is old, so the stream may have grown since. Such a page shows
+			// that the reader has caught up only if it brings no new data.
 			caughtUp = page.AtTail && (page.Info.Age == 0 || page.Next == before)
 			page.Release()
 			if !more || r.handleSignals() {
@@ -232,7 +233,7 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 			if err := r.wire.begin(out); err != nil {
 				return out, err
 			}
-			if r.mem.endTransfer() { // prevent eviction while reading the next piece: only writes can be interrupted
+			if r.mem.endTransfer() { // others may abort this reader for its memory only during a write, not a read
 				return out, errEvicted
 			}
 			out = out[:0]

@@ -104,8 +104,8 @@ func within(d time.Duration, grant access.Grant) time.Duration {
 }
 
 // hangUp is called when the client has disconnected. It runs on a goroutine that does not own the reader, and so must
-// not close it. Instead, hangUp sets a flag and makes the timer fire. liveReader.tick then sees the flag and ends the
-// connection.
+// not close the reader. Instead, hangUp sets r.hungUp and makes the timer fire. liveReader.tick then sees that flag and
+// ends the connection.
 func (r *liveReader) hangUp() {
 	r.hungUp.Store(true)
 	r.timer.Reset(0)

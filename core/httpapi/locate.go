@@ -11,7 +11,7 @@ import (
 // locator translates the offsets and record numbers in requests into positions of a stream.
 type locator struct {
 	present store.Reader
-	records store.Seeker // nil if this server must forward reads by record number
+	records store.Seeker // nil if this server cannot look up record numbers, and must forward such reads
 }
 
 // position returns the stream's state, and the byte position that a request's URL names. The URL is that of a
@@ -52,7 +52,7 @@ func (l *locator) positionOfRecord(r *http.Request, t target, record string) (in
 // reconnects repeats its original URL, and sends its current offset in Last-Event-ID. In that case, findRecord uses
 // the header's offset and ignores the record number in the URL.
 //
-// current is nil on the first attempt of a read. On a retry after a trim, it is the stream's latest state.
+// current is nil on the first attempt of a read. If a trim made that attempt fail, current is the stream's latest state.
 func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, head http.Header, current *stream.Info) (err error) {
 	if l.records == nil {
 		return store.ErrElsewhere
@@ -61,7 +61,7 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if current != nil {
 		info = *current
 	} else {
-		// This needs the latest state. An edge's view from a checkpoint may lack records that the client has read.
+		// Ask for the latest state. The checkpoint that an edge reads may lack records that the client has already seen.
 		info, err = l.present.Head(ctx, name)
 	}
 	if err == nil && !info.Counted {

@@ -83,7 +83,7 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 		if !stale || err != nil {
 			return page, err
 		}
-		if !read.Earliest { // keep offset -1 as it is, because a trim may still move the earliest offset
+		if !read.Earliest { // a read from offset -1 must find the earliest offset again, because a trim may move it
 			read.From, read.Now = page.Info.At(page.Next), false
 		}
 		page.Release()
@@ -135,8 +135,8 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 }
 
 // extend fills an empty page with the data of the given stream changes, which saves reading that data from the stream.
-// It adds all of the data, so the caller must check the response's size limit first. The amount is bounded anyway,
-// because the change feed buffers only a limited amount for each stream.
+// It adds all of the data, so the caller must check the response's size limit first. Even without that check the data
+// would be bounded, because the change feed buffers only a limited amount for each stream.
 func extend(page *store.Page, entries []*feed.Entry) {
 	for _, e := range entries {
 		page.Extend(e.Data, e.To)

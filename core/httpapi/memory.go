@@ -46,8 +46,8 @@ type reservation struct {
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
-// transfer represents an upload or download that has reserved memory. Another request that needs the memory evicts
-// (aborts) the upload or download through its transfer. Other requests may access no other part of a reservation.
+// transfer represents an upload or download that has reserved memory. It is the only part of a reservation that other
+// requests may access. A request that needs the memory uses the transfer to evict (abort) the upload or download.
 type transfer struct {
 	memory     *memory
 	all, large fair.Claim
@@ -177,8 +177,8 @@ const evictionRounds = 4
 //
 // To free memory, await aborts other uploads or downloads. It works in evictionRounds rounds of equal length. Each
 // round first aborts transfers that have stalled. After a fifth of the round, it also aborts transfers of clients that
-// use more memory than the claim's client. That second step is delayed because, in a burst of requests, those transfers
-// soon finish by themselves.
+// use more memory than the claim's client. That second step is delayed because, in a burst of requests, the transfers
+// that it would abort soon finish by themselves.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)

@@ -27,7 +27,7 @@ type multipartWriter struct {
 	client      writeDeadline
 	contentType string    // the Content-Type of the parts that write begins
 	part        io.Writer // the current message; nil between messages
-	comma       bool      // a trailing comma is held back, because it may belong to the message separator
+	comma       bool      // a trailing comma was not written yet, because it may begin the separator ",\n"
 	err         error
 }
 

@@ -29,7 +29,7 @@ type Options struct {
 	Reader  store.Reader
 	Tails   Tails
 	Records store.Seeker // finds records by their number; if nil, reads by record number are forwarded to Elsewhere
-	Present store.Reader // replaces Reader, which may be stale, when the latest state is needed; default: Reader
+	Present store.Reader // for reads that need the latest state, since Reader may be stale; default: Reader
 	Buckets Buckets
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves the subscription API, below the path segment __ds; default: 404
@@ -57,7 +57,7 @@ type Options struct {
 	LongPoll  time.Duration // longest wait of a long-poll
 	Heartbeat time.Duration // longest silence on an SSE connection
 	Rotate    time.Duration // longest duration of an SSE connection, reduced at random by up to a tenth
-	BodyWait  time.Duration // longest wait for memory; default 2 s
+	BodyWait  time.Duration // longest wait for memory to hold a request body or a response; default 2 s
 
 	LiveReaders int // limit of long-polls and SSE connections of single streams; default feed.DefaultWatches
 	Followers   int // limit of requests that follow many streams, weighted by follow.Size; default feed.DefaultWatches

@@ -69,10 +69,10 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 
 // loadEvents reserves memory for a page that will be sent as SSE events, and reads the page's first piece.
 //
-// Normally it reserves memory for at most one piece. But if maxRecords is not 0 (its value does not matter here), the
-// caller will encode the whole page at once. If the page is then larger than a piece, loadEvents reserves three times
-// the page's size, because the encoding needs that much. Only a page with a single large record can be that big,
-// because SSE reads ask for at most one piece.
+// Normally it reserves memory for at most one piece. But any nonzero maxRecords means that the caller will encode the
+// whole page at once. If the page is then larger than a piece, loadEvents reserves three times the page's size, because
+// the encoding needs that much. SSE reads ask for at most one piece, so a page is larger only if it consists of a
+// single large record.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
 	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {

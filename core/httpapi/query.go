@@ -36,7 +36,7 @@ type query struct {
 	limit     uint64        // max_bytes; 0 when absent
 	records   recordQuery
 	lines     bool // JSON messages are wanted as lines, and not as an array
-	knowsEnd  bool // the SSE client needs no event for a closure at q.from: it has seen it (see sse.AppendOpenID)
+	knowsEnd  bool // if the stream is closed at q.from, the SSE client already knows (see sse.AppendOpenID)
 }
 
 // parseQuery parses the URL query of a GET of a stream. It ignores unknown parameters. It fails if a parameter such as

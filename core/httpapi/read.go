@@ -50,7 +50,7 @@ func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, gra
 	if err == nil && q.mode != catchUp {
 		var streams *liveStreams
 		streams, err = takeLiveStream(w, r)
-		defer streams.release() // not too early: over HTTP/2, a live read never outlasts this call
+		defer streams.release() // only HTTP/2 reads are counted, and those never outlast this call
 		if err == nil {
 			err = h.admitLive(r.Context(), &grant)
 		}
@@ -134,7 +134,8 @@ func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *st
 		return err
 	}
 	version := page.Info.Version()
-	// An edge may serve a read with max_bytes from a checkpoint. The tail in page.Info is then outdated, so look it up.
+	// An edge may serve a read with max_bytes from a checkpoint. The tail in page.Info may then be outdated. The whole
+	// stream's tag depends on the tail, so look the stream up again.
 	if q.limit > 0 && !version.Closed {
 		info, err := h.reader.Head(r.Context(), q.target.name)
 		if err != nil {

@@ -70,7 +70,7 @@ func createdRecords(result *stream.Result, initial uint64) stream.Records {
 	return r
 }
 
-// describeRetained calls advertiseRecords and setRetained.
+// describeRetained sets the headers that say what the stream retains, and whether it can be read by record number.
 func describeRetained(head http.Header, info *stream.Info) {
 	advertiseRecords(head, info)
 	setRetained(head, info)
@@ -117,7 +117,7 @@ type recordQuery struct {
 	number     uint64 // number of the first record; with fromTail, how many records before the tail
 	maxRecords uint64 // maximum records in a response, or in one SSE event; 0 without a limit
 	envelope   bool   // each record is wrapped in an object with its number
-	first      uint64 // the record that the read begins with, once it is known
+	first      uint64 // absolute number of the first record, once the number field has been resolved
 }
 
 // recordStart says how a read specifies where it starts: by an offset, by a record number, or as a number of records

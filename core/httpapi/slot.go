@@ -12,7 +12,7 @@ import (
 
 const (
 	// evictInterval is the pause between the calls that tell an evicted live read to end (see slot.revoke). The first
-	// call lets the read end cleanly. Later calls make its writes fail.
+	// call lets the read end cleanly. Later calls make the read's writes to its client fail.
 	evictInterval = 500 * time.Millisecond
 
 	// slotWait bounds the wait for an evicted live read to end.
@@ -29,7 +29,7 @@ type slot struct {
 	evicted atomic.Bool
 
 	mu       sync.Mutex
-	revoked  func() // ends the read; the read registers it with Grant.Watch; nil while none is registered
+	revoked  func() // the callback that the read has passed to Grant.Watch, which ends the read; nil if there is none
 	released bool
 }
 

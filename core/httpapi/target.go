@@ -22,7 +22,7 @@ type target struct {
 	affine bool        // the path has an affinity key
 	url    string      // path of the stream or bucket, percent-encoded
 	client string      // whose limits the request counts against (access.Grant.Client); set once it is allowed
-	signed bool        // the request was allowed by the token of a signed URL; set for PUT of a stream
+	signed bool        // the request was allowed by the token of a signed URL; set only for PUT of a stream
 }
 
 // Subresources.

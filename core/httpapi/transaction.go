@@ -19,8 +19,8 @@ const maxOperations = 64
 
 var errTransaction = errors.New("invalid transaction")
 
-// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams with that affinity
-// key.
+// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams whose affinity key
+// is {key}.
 func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")
@@ -43,7 +43,7 @@ func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target)
 		return nil
 	}
 	results := make([]frameResult, len(result.Parts))
-	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // one timeout for all lookups by alignDuplicate
+	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // shared by all calls of alignDuplicate below
 	defer cancel()
 	for i := range results {
 		a.alignDuplicate(ctx, &c.Appends[i], &result.Parts[i])
@@ -119,7 +119,7 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 		}
 	}
 	d := json.NewDecoder(bytes.NewReader(b.data))
-	d.DisallowUnknownFields() // an unknown field may be a condition, which must not be ignored
+	d.DisallowUnknownFields() // an unknown field may be a precondition of an append, which must not be ignored
 	err = expect(d, "operations", json.Delim('{'), "operations", json.Delim('['))
 	for err == nil && d.More() && len(all) <= maxOperations {
 		all = append(all, transactionAppend{})

@@ -143,7 +143,7 @@ func (s *servedWire) Interrupt() { _ = s.ctl.SetWriteDeadline(time.Unix(1, 0)) }
 func (s *servedWire) end() { close(s.ended) }
 
 // wait blocks until end is called. ctx is the request's context, which ends when the client disconnects. If only part
-// of an event has been sent and the client is still connected, wait aborts the connection. Otherwise the client could
+// of an event has been sent and the client is still connected, wait aborts the connection, so that the client cannot
 // mistake the partial event for a complete one.
 func (s *servedWire) wait(ctx context.Context) {
 	<-s.ended

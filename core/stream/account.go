@@ -185,7 +185,8 @@ func (c *Command) copied() int64 {
 // does not modify the machine.
 //
 // Usually the result is Command.MaxAdded. But new attributes, or a new stream snapshot, replace the current ones, and
-// so need quota for at most the difference in size.
+// so need quota for at most the difference in size. And below feature version 2, the bytes that a fork inherits from
+// another bucket need no quota.
 func (m *Machine) Added(c *Command) int64 {
 	s, found := m.streams.Get(c.Name)
 	switch {

@@ -48,8 +48,8 @@ const Gates = "gate/"
 // flag is written to every group before the first setting is stored. So a group without the flag knows that there are
 // no settings, and need not ask group 0.
 //
-// The key starts with Gates, the prefix of creation fences, although the entry is not a fence. The prefix only makes a
-// split copy the entry to the child group (see inEachGroup).
+// The entry is not a creation fence. Its key starts with Gates only because a split copies entries with that prefix to
+// the child group (see inEachGroup).
 const BuiltInConfigured = Gates + DefaultBucket
 
 // fence returns the epoch at which a bucket's creation fence last changed, and whether the fence is open. A missing
@@ -75,7 +75,7 @@ func (m *Machine) setFence(bucket string, epoch uint64, gate Gate) {
 // changeBucket applies OpBucket: it opens, closes or removes the group's creation fence for a bucket. It is idempotent.
 //
 // Opening or closing fails with ErrStaleBucket if the fence has a higher epoch than the command, or has the command's
-// epoch but the opposite state. Result.Next.Position then tells the caller the fence's epoch, instead of a position.
+// epoch but the opposite state. Result.Next.Position is then reused to tell the caller the fence's epoch.
 func (m *Machine) changeBucket(c *Command) Result {
 	epoch, open := m.fence(c.Bucket)
 	switch {

@@ -36,7 +36,7 @@ type Command struct {
 	Match       *uint64  // append only if the stream has exactly this many records
 	Seq         string   // Stream-Seq, empty when absent
 	Producer    Producer // zero ID when absent
-	SeqSpan     uint64   // how many sequence numbers before Producer.Seq the append also uses
+	SeqSpan     uint64   // the append uses the sequence numbers from Producer.Seq-SeqSpan to Producer.Seq
 	Limits      Limits
 	Close       bool
 
@@ -64,8 +64,8 @@ type Command struct {
 
 	Position       uint64 // OpRetain: where the fork diverges. OpTrim: the first byte to keep. OpCopy: where Data begins
 	FeatureVersion uint64 // OpUpgrade
-	Automatic      bool   // OpTrim: the server requested the trim, which unlike a client's trim needs no stream snapshot
-	SkipGrace      bool   // OpExpire: tells the proposer to leave Grace at 0, for no grace period
+	Automatic      bool   // OpTrim: requested by the server. A client's trim needs a stream snapshot; this does not
+	SkipGrace      bool   // OpExpire: no grace period. Otherwise the proposer sets Grace to the configured one
 
 	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
 	Outbox   uint64   // OpSettle: the outbox entry to remove, now that its reference is released

@@ -85,8 +85,8 @@ func AppendCommand(dst []byte, c *Command) []byte {
 	return append(appendOptional(dst, c), tagEnd)
 }
 
-// appendOptional encodes the less common fields of c. It writes nothing for an append without options such as a
-// condition or an identity.
+// appendOptional encodes the less common fields of c. For a plain OpAppend, which has no option such as a condition or
+// an identity, it writes nothing.
 func appendOptional(dst []byte, c *Command) []byte {
 	if c.Fork != nil {
 		dst = appendFork(append(dst, tagFork), c.Fork)

@@ -47,7 +47,7 @@ type Version struct {
 	Closed      bool
 }
 
-// Tag returns the version's entity tag (ETag). It equals the ETag of a read of the whole stream at this version.
+// Tag returns the version's entity tag (ETag). A read that returns the whole stream at this version has the same ETag.
 func (v Version) Tag() string {
 	tag := strconv.AppendUint(append(make([]byte, 0, 48), '"'), v.Incarnation, 10)
 	tag = strconv.AppendUint(append(tag, ":0:"...), v.Tail, 10)
@@ -70,7 +70,7 @@ func AttributesTag(incarnation uint64, attributes string) string {
 // Version returns the Version that the stream had right after the command that produced r. The command must be a
 // create, an append, a change of attributes, or one whose Condition failed. For these, r.Next is the stream's tail.
 //
-// ok is false if r does not tell the stream's incarnation, because it has no Info and r.Next is a legacy offset. Only a
+// ok is false if r does not tell the stream's incarnation, because r.Info is nil and r.Next is a legacy offset. Only a
 // leader of release 0.2 produces such a result.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}

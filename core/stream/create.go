@@ -12,7 +12,8 @@ import (
 const DefaultContentType = "application/octet-stream"
 
 // create creates a stream, or succeeds if one exists with the same configuration (PROTOCOL.md 5.1). A fork starts as
-// pending. It becomes visible after its source, which may be in another group, has recorded a reference (see fork.go).
+// pending. It becomes visible after its source, which may be in another group, has recorded the fork's reference
+// (see fork.go).
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
 	if taken && s.expiredAt != 0 {

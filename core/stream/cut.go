@@ -31,7 +31,7 @@ type Base struct {
 	//
 	// The two can disagree for a while. A leader that writes a checkpoint also writes unflushed bytes to cold objects.
 	// The checkpoint records the locations of these bytes at once, but the state learns them only from a later OpFlush.
-	// If an earlier leader wrote the checkpoint, this leader does not know whether that OpFlush was committed.
+	// If an earlier leader wrote the checkpoint, the current leader does not know whether that OpFlush was committed.
 	//
 	// A flush does not normally count as a change of a stream. But if Committed is false, the next checkpoint also
 	// includes the streams that were flushed after Index, because their locations may differ.
@@ -141,7 +141,7 @@ func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
 // Claim returns the slots that the group owns, if the group has been the parent or the child of a split. Otherwise it
-// returns nil, and the group still has its initial slots.
+// returns nil, and the group still has its initial slots. (The name is unrelated to a leader's claim of a root.)
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil

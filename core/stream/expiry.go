@@ -110,8 +110,8 @@ func IncarnationFloor(highestUsed, random uint64) (uint64, error) {
 	return floor, nil
 }
 
-// AllOffsets is a special position for the unsureFrom argument of Renew. It makes Renew invalidate all existing offsets
-// of the stream.
+// AllOffsets is a special position in the map unsureFrom of Machine.Renew. It makes Renew invalidate all existing
+// offsets of the stream that maps to it.
 const AllOffsets = math.MaxUint64
 
 // Renew prepares a restored state for new writes. A restore may lose the last bytes of a stream. New bytes will then
@@ -154,7 +154,7 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 type deadlines struct {
 	lazyQueue[deadline]
 	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines
-	newest int64 // latest time at which a stream was found expired
+	newest int64 // highest expiredAt of the streams; a time far before it means that the clock was set back
 	grace  int64 // the highest maximum grace period with which a time in the heap may have been computed
 }
 
@@ -191,8 +191,8 @@ func (d *deadlines) renew(m *Machine, now, grace int64) {
 	heap.Init(d)
 }
 
-// unwatch counts the heap entry of a deleted stream as obsolete. The entry stays in the heap until it is popped, or
-// until lazyQueue removes all obsolete entries.
+// unwatch counts the heap entry of a deleted stream as dead (see lazyQueue). The entry stays in the heap until it is
+// popped, or until all dead entries are swept.
 func (d *deadlines) unwatch(m *Machine, s *state) {
 	if _, ok := s.deadline(); !ok {
 		return
@@ -202,7 +202,7 @@ func (d *deadlines) unwatch(m *Machine, s *state) {
 	}
 }
 
-// expires returns the stream that the heap entry e refers to. It returns nil if the entry is obsolete, because the
+// expires returns the stream that the heap entry e refers to. It returns nil if the entry is dead, because the
 // stream was deleted or is no longer cached.
 func (m *Machine) expires(e deadline) *state {
 	if s, ok := m.streams.cached(e.name); ok && s.id == e.id && !s.deleted {
@@ -233,15 +233,15 @@ func (d *deadlines) Pop() any {
 	return last
 }
 
-// lazyQueue is a FIFO queue with lazy deletion. An obsolete ("dead") entry stays in place, and all dead entries are
-// removed together once they are the majority. So the length is at most twice the number of live entries plus a
-// constant, and a deletion takes amortized constant time.
+// lazyQueue is a FIFO queue with lazy deletion. A deleted entry is only counted as dead, and stays in place. All dead
+// entries are removed together (swept) once they make up half of the queue. So the length is at most twice the number
+// of live entries plus a constant, and a deletion takes amortized constant time.
 type lazyQueue[T any] struct {
 	entries []T
 	dead    int
 }
 
-// sweepFrom is the minimum number of dead (obsolete) entries at which a lazyQueue removes them.
+// sweepFrom is the minimum number of dead entries at which a lazyQueue sweeps them.
 const sweepFrom = 64
 
 func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
@@ -249,8 +249,8 @@ func (q *lazyQueue[T]) push(e T) { q.entries = append(q.entries, e) }
 // shift drops the oldest entry.
 func (q *lazyQueue[T]) shift() { q.entries = q.entries[1:] }
 
-// died records that n more entries have become obsolete. Once enough entries are obsolete (see lazyQueue), it removes
-// all those for which alive returns false. It reports whether it did so.
+// died records that n more entries are dead. Once enough are dead (see lazyQueue and sweepFrom), it removes all
+// entries for which alive returns false. It reports whether it did so.
 func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	q.dead += n
 	if q.dead < sweepFrom || 2*q.dead < len(q.entries) {
@@ -260,7 +260,7 @@ func (q *lazyQueue[T]) died(n int, alive func(T) bool) (swept bool) {
 	return true
 }
 
-// sweep removes the obsolete entries: those for which the alive function returns false.
+// sweep removes the dead entries: those for which the alive function returns false.
 func (q *lazyQueue[T]) sweep(alive func(T) bool) {
 	q.entries = slices.DeleteFunc(q.entries, func(e T) bool { return !alive(e) })
 	q.dead = 0

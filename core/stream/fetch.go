@@ -19,7 +19,7 @@ type Fetch struct {
 	names []Name
 	found []*state
 	due   *dueScan
-	all   bool // verify the whole index first. Set for a split, which reads every row and cannot roll back on damage
+	all   bool // check the whole index for damage first; for a split, which reads every row and cannot roll back
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
@@ -41,8 +41,8 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			f.all = true
 		}
 		if c.Op == OpBucket && c.Gate == GateShut {
-			// Do the command's index reads now, and ignore the answer. Machine.Err then reports any damage before
-			// Apply, while the index can still be repaired from a checkpoint.
+			// Applying this command searches the index for the bucket's streams. Do that search now, and ignore the
+			// answer. Machine.Err then reports any damage before Apply, while a checkpoint can still repair the index.
 			m.bucketHasStreams(c.Bucket, c.Now)
 		}
 		if c.Flush != nil {
@@ -150,7 +150,7 @@ func (m *Machine) Admit(f *Fetch) bool {
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
-	next  int64 // the earliest time at which a stream outside these ranges needs an OpExpire; 0 if there is none
+	next  int64 // the earliest time at which a stream outside spans needs an OpExpire; 0 if there is none
 }
 
 // keySpan is the range of index keys [from, to).

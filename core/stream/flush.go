@@ -17,8 +17,8 @@ import (
 // In two cases flush rejects all ranges, because the object may no longer exist:
 //   - An earlier flush had the same or a higher object number, for example because this command is a repeat. The object
 //     may have become garbage and been deleted meanwhile.
-//   - The Raft term in the object's number is earlier than the term of the command's log entry. A leader deletes as
-//     orphans the objects of earlier terms that the state does not know, and may have deleted this one.
+//   - The Raft term in the object's number is earlier than the term of the command's log entry. A leader treats an
+//     object of an earlier term as an orphan if the state does not know it, and so may have deleted this one.
 func (m *Machine) flush(c *Command) Result {
 	f := c.Flush
 	if m.KnowsObject(f.Object) {
@@ -47,8 +47,8 @@ func (m *Machine) flushRange(object uint64, r *FlushedRange) bool {
 	if r.From != s.flushed() {
 		return m.replaceRanges(s, object, r)
 	}
-	// A flush need not mark s as changed. Either the last checkpoint already has these bytes, or they were appended
-	// after that checkpoint, and the append has marked s.
+	// Use unshared instead of mutable, because a flush need not mark s as changed for the next checkpoint. Either the
+	// last checkpoint already has these bytes, or they were appended after it, and that append has marked s.
 	s = m.unshared(s)
 	s.flushStamp, m.streams.flushStamp = m.clock, m.clock
 	s.cold = append(s.cold, coldRange{to: r.To, object: object, offset: r.Offset, records: s.recordsTo(r.To)})

@@ -48,7 +48,7 @@ func (e *Excess) add(s *state, sign int64) {
 func (s *state) footprint() int {
 	n := slotBytes + int(unsafe.Sizeof(*s)) + len(s.name) + len(s.cold)*int(unsafe.Sizeof(coldRange{}))
 	if s.media != nil {
-		n += len(s.media.contentType) // the stream may have its own copy: only maxMedia content types are interned
+		n += len(s.media.contentType) // may be unshared, because at most maxMedia content types are interned
 	}
 	if s.digest != nil {
 		n += int(unsafe.Sizeof(*s.digest))

@@ -9,18 +9,18 @@ import (
 )
 
 // A fork and its source may be in different groups, so creating a fork takes three commands. The first one
-// records all the information that is needed to send the other two:
+// records all the information that is needed to send the other two. Each line shows a command and its effect:
 //
-//	create   (fork's group)    pending, invisible
-//	retain   (source's group)  the source holds its bytes for the fork
-//	activate (fork's group)    visible
+//	create   (fork's group)    the fork is pending, and invisible to clients
+//	retain   (source's group)  the source records the fork's reference, and so keeps the inherited bytes
+//	activate (fork's group)    the fork is visible
 //
 // Any node may repeat any step at any time. The fork is recorded before its source gets the reference, so a crash
 // between two steps leaves unfinished work, but never a reference that no fork owns. If the source refuses, OpAbandon
 // removes the pending fork. A fork of a stream in another bucket is activated by OpDetach instead (forkcopy.go).
 //
-// Removing a fork puts its reference into its group's outbox. OpRelease then drops the reference in the source's group,
-// and OpSettle clears the outbox entry.
+// Removing a fork puts its reference into the outbox of the fork's group. OpRelease then drops the reference in the
+// source's group, and OpSettle clears the outbox entry.
 
 // retain applies OpRetain: it records a fork's reference, c.Ref, in the source stream. If the source already has that
 // reference, the command succeeds even if the source was deleted or trimmed since. This is needed because two nodes may
@@ -50,7 +50,7 @@ func (m *Machine) retain(c *Command) Result {
 }
 
 // release applies OpRelease: it drops a fork's reference. Dropping the last reference of a soft-deleted stream removes
-// the stream, which may in turn release the stream's own source.
+// the stream. If that stream is itself a fork, its own reference is then released in the same way.
 func (m *Machine) release(c *Command) Result {
 	s, ok := m.incarnation(c.Name, c.ID)
 	if !ok {
@@ -148,7 +148,7 @@ type detachment struct {
 // its own, keep turns it into an ordinary stream. Otherwise keep returns false.
 //
 // keep recurses into a fork's source first, because the source may itself be a fork that needs rescuing. A rescued
-// source no longer has its inherited bytes, and this fork may have depended on those.
+// source no longer has the bytes that it had inherited, and the named fork may have inherited them in turn.
 func (d *detachment) keep(name Name) bool {
 	m := d.groups[d.place(name)]
 	s, ok := m.streams.Get(name)

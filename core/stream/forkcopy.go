@@ -67,8 +67,8 @@ func (m *Machine) forkWith(name Name, ref string) (*state, bool) {
 }
 
 // inheritedStart returns the first inherited byte that the fork s still needs. A trim of s moves that point forward,
-// unless forks of s still read the trimmed bytes. If s needs no inherited bytes at all, the result is the point at
-// which it diverges from its source.
+// unless forks of s still read the trimmed bytes. If s needs no inherited bytes at all, the result is their end,
+// s.fork.At.
 func (s *state) inheritedStart() Mark {
 	if start := s.readExtra().start; start.Position < s.fork.At {
 		return start
@@ -158,9 +158,9 @@ func (m *Machine) adoptCopy(s, dst *state) {
 // adoptCopies finds the forks that still read from a source in another bucket, although their private copy of the
 // inherited bytes is complete. It switches each of them over to its copy.
 //
-// Call it on a state that was rebuilt from checkpoints. Such a fork's source may be missing there, because groups write
-// their checkpoints at different times. The checkpoint with the fork may be from before the switch, while the
-// checkpoint of the source's group is from after the source was removed.
+// Call it on a state that was rebuilt from checkpoints. Groups write their checkpoints at different times, so such a
+// fork's source may be missing: the fork's group may have written its checkpoint before the fork switched to its copy,
+// and the source's group after the source was removed.
 func (m *Machine) adoptCopies() {
 	m.updateRetained(func(s *state) bool { return s.fork != nil && s.fork.Foreign(s.name) }, func(s *state) {
 		dst, ok := m.streams.Get(s.name.forkCopy())

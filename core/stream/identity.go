@@ -85,9 +85,9 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 // retireIdentity keeps the identity of the removed stream s from being reused. Most identities are derived from the
 // name and the creation time, so a later stream with the same name and creation time would get the same identity.
 //
-// To prevent that, retireIdentity keeps in m.removed the latest creation time of all removed streams that had such an
-// identity. If the creation time of a new stream is not later than m.removed, assignIdentity also hashes the new
-// stream's incarnation. That makes its identity unique.
+// To prevent that, retireIdentity keeps in m.removed the latest creation time of all removed streams whose identity was
+// derived in this way. If the creation time of a new stream is not later than m.removed, assignIdentity also hashes the
+// new stream's incarnation. That makes its identity unique.
 func (m *Machine) retireIdentity(s *state) {
 	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.IsSnapshot() && !s.name.isForkCopy() {
 		m.removed = max(m.removed, s.created)

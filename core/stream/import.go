@@ -29,7 +29,9 @@ func (m *Machine) importProducer(c *Command) Result {
 	s = m.mutable(s)
 	s.ensureWriters(c)
 	known := s.producers.find(c.Producer.ID)
-	if known != nil && (c.Close || c.Now < known.used) { // evicted, or its time of last use goes back, which accept cannot record
+	// Remove the old state if the producer was evicted. Also remove it if c.Now is before the producer's last use,
+	// because accept cannot move that time back.
+	if known != nil && (c.Close || c.Now < known.used) {
 		s.producers, known = s.producers.without(known.id), nil
 	}
 	if !c.Close {

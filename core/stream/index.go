@@ -46,8 +46,8 @@ type Tables interface {
 
 // Table is an immutable sorted map. Its methods may be called concurrently.
 //
-// A table is reference-counted, and exists until its last reference is released. Some references, such as a Child's,
-// are never released. So a table may also be deleted once Go's garbage collector has freed the Table value.
+// A table is reference-counted, and is deleted when its last reference is released. But some holders, such as the Child
+// of a split, never call Release. So a table may also be deleted once Go's garbage collector has freed the Table value.
 type Table interface {
 	// Retain adds a reference. The caller must already hold one.
 	Retain()
@@ -81,9 +81,9 @@ type Cursor interface {
 // time, and then the stream's name. The time is 0 for keyFragmented and keyRetained. The value is the byte 1 if the
 // stream has the property. An empty value is a tombstone, which cancels the same key in older tables.
 const (
-	keyDeadline   = 'd' // by expiry time; once expired, by the end of the grace period, ignoring the configured maximum
+	keyDeadline   = 'd' // streams that expire, by expiry time; once expired, by the end of the uncapped grace period
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
-	keyExpired    = 'l' // by the time at which the stream was found expired
+	keyExpired    = 'l' // expired streams, by the time at which they were found expired
 	keyEntry      = 'n'
 	keyRetained   = 'r' // streams that are forks, have forks, or are hidden from clients
 )

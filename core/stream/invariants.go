@@ -13,10 +13,10 @@ const maxRecounted = 256
 // after a command.
 type observation struct {
 	rising [6]uint64 // counters that never decrease
-	stream progress  // of the command's stream
+	stream progress  // of the stream that the command names
 	child  *Child
 
-	entries int  // in the cache
+	entries int  // number of streams in the cache
 	indexed bool // some streams may be in the index only
 
 	counted bool // whether rest was computed; false if the machine is too large (see maxRecounted)
@@ -36,8 +36,8 @@ type progress struct {
 // before and after the command, unless the command has loaded a stream into the cache.
 type remainder struct {
 	streams, expired, internal int
-	visible, bytes             int64 // of all buckets
-	ranges                     int   // of all objects
+	visible, bytes             int64 // visible streams and stored bytes, summed over all buckets
+	ranges                     int   // flushed ranges, summed over all cold objects
 	rangeBytes                 int64
 }
 

@@ -23,11 +23,12 @@ const messageEnd = ",\n"
 // nesting. A page of messages is sent as a JSON array, and that array counts as one level.
 const MaxJSONDepth = 512
 
-// FrameJSON appends the stored form of a JSON body to dst: each message followed by ",\n". A top-level array is
-// flattened by exactly one level (PROTOCOL.md 9.1.2). White space between tokens is removed. Everything else is
-// preserved, including the spelling of numbers, the order of keys and duplicate keys. An empty array returns
-// ErrEmptyArray unless allowEmpty is set, in which case nothing is appended. Invalid JSON returns an error that wraps
-// ErrJSON and gives the position. body is not modified, and must not overlap dst.
+// FrameJSON appends the stored form of a JSON body to dst: each message followed by ",\n". If the body is an array,
+// each element is one message, even an element that is itself an array (PROTOCOL.md 9.1.2). White space between tokens
+// is removed. Everything else is preserved, including the spelling of numbers, the order of keys and duplicate keys.
+//
+// An empty array returns ErrEmptyArray unless allowEmpty is set, in which case nothing is appended. Invalid JSON returns
+// an error that wraps ErrJSON and gives the position. body is not modified, and must not overlap dst.
 func FrameJSON(dst, body []byte, allowEmpty bool) ([]byte, error) {
 	c := compactor{src: body, dst: dst}
 	if !c.body() {

@@ -18,13 +18,13 @@ type local struct {
 	media       mediaTypes
 	lastTicket  uint64
 	scanned     scanned
-	unspilled   int  // size of the cache, in entries, after spillBatch last spilled
+	unspilled   int  // number of entries that spillBatch's last spill left in the cache
 	dropFlushed bool // evict bytes from memory as soon as they are flushed
 	hasher      *hasher
 }
 
 // dirtyStream is an entry of the flush queue: a stream with unflushed bytes. ticket is the entry's serial number, which
-// the stream also stores, in state.ticket. The entry is obsolete once the stream's ticket differs from the entry's.
+// the stream also stores, in state.ticket. Once the two tickets differ, the entry is dead (see lazyQueue).
 type dirtyStream struct {
 	name   Name
 	ticket uint64

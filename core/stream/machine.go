@@ -27,7 +27,7 @@ type Machine struct {
 	lastOutbox uint64
 
 	objects    sortedMap[uint64, object]
-	garbage    []uint64 // unreferenced objects, until OpSweep; not changed in place, because Raft snapshots share the slice
+	garbage    []uint64 // unreferenced objects, until OpSweep removes them; not changed in place: Raft snapshots share it
 	lastObject uint64
 	shared     []sharedObjects // cold objects that child groups still reference; Raft snapshots share the slice
 	parent     uint32          // the parent group, or this group if no split created it
@@ -38,7 +38,7 @@ type Machine struct {
 	accounts sortedMap[string, *account] // by bucket
 
 	time  int64  // time of the last successful command, in Unix milliseconds
-	now   int64  // time of the current command; not in snapshots
+	now   int64  // time of the current command; not in Raft snapshots
 	clock uint64 // log index of the current or last command, recorded in the streams that it changes; not replicated
 	level uint64 // the group's feature version
 
@@ -54,7 +54,7 @@ type object struct {
 	// The following fields can be recomputed from the streams. Compaction of cold objects uses them.
 	bytes int64  // total size of the referenced ranges
 	names int64  // total length of the stream names of those ranges, one name per range
-	since uint64 // a log index: each stream with a range in the object was last changed or flushed then or later
+	since uint64 // log index; each stream with a range in the object was last changed or flushed at or after it
 }
 
 // count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the range's stream, and
@@ -161,11 +161,11 @@ func (m *Machine) validateAndApply(c *Command, events []Event) (Result, []Event)
 	return r, events
 }
 
-// retryIfUnexpired gives the command c, which was refused with the result r, a second try if its stream was wrongly
-// recorded as expired.
+// retryIfUnexpired handles a command c that was refused with the result r. It gives c a second try if c's stream was
+// wrongly recorded as expired.
 //
 // It first records whether the stream is expired at c.Now. If the clock has been set back, that can undo an earlier
-// expiry. retryIfUnexpired then applies c again, and returns the new result. Otherwise it returns r.
+// expiry. Only in that case does retryIfUnexpired apply c again and return the new result. Otherwise it returns r.
 func (m *Machine) retryIfUnexpired(c *Command, r Result, events []Event) (Result, []Event) {
 	s, ok := m.streams.Get(c.Name)
 	if !ok || !s.expiryOutdated(c.Now) {

@@ -45,8 +45,8 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
 // Evict frees about target bytes of memory, and returns the number of bytes freed. It works in two steps:
-//   - It drops from memory all trimmed bytes that are kept for responses in progress. Slow readers must not hold memory
-//     that appends need.
+//   - A trim leaves bytes in memory if a response in progress has pinned them. Evict drops all such bytes, because slow
+//     readers must not hold memory that appends need.
 //   - It drops hot bytes that are already flushed, the earliest flush first, until it has reached the target.
 func (m *Machine) Evict(target int64) (freed int64) {
 	for _, h := range m.local.pins {

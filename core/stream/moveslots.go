@@ -17,7 +17,7 @@ type slotMove struct {
 	ranges   map[uint64]object // by cold object: the totals of its flushed ranges that moved to the child
 	tickets  ticketSet         // of the moved streams that have unflushed bytes
 
-	dirty, cached, watched int // valid entries of the moved streams in the flush, eviction and deadline queues
+	dirty, cached, watched int // live entries of the moved streams in the flush, eviction and deadline queues
 }
 
 // ticketSet is a set of tickets, stored as a bitmap. A ticket is the serial number of an entry in the flush queue
@@ -36,6 +36,7 @@ type ticketSet struct {
 // The set is a bitmap over the range from the oldest ticket to the newest. That range can be huge: a stream that always
 // has unflushed bytes keeps its old ticket, while other streams get a new one after each flush. The bitmap could then
 // take gigabytes. So newTicketSet allocates no bitmap if it would need more than one word per entry of the queue.
+// Without a bitmap, movesDirty hashes the streams' names instead.
 func newTicketSet(l *local) (t ticketSet) {
 	if len(l.dirty.entries) > 0 {
 		t.first = l.dirty.entries[0].ticket
@@ -67,7 +68,7 @@ func (m *Machine) moveSlots(child *Machine) {
 	p := &slotMove{from: m, to: child, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
 	var queues sync.WaitGroup
 	queues.Go(p.queues)
-	defer queues.Wait() // also if a failed read of the index panics
+	defer queues.Wait() // wait for the goroutine even if p.streams panics on a failed read of the index
 	p.streams()
 	from.dirty.divide(&l.dirty, p.movesDirty)
 	p.pending()
@@ -143,8 +144,8 @@ func (p *slotMove) move(s *state) *state {
 // queued is called for each cached stream that moves to the child group. It transfers the stream's memory use and its
 // number of unflushed bytes from the parent's totals to the child's.
 //
-// It also counts the stream's valid entries in the flush, eviction and deadline queues. Obsolete entries move to the
-// child's queues too. slotMove.sweep computes their number as a queue's length minus the valid entries counted here.
+// It also counts the stream's live entries in the flush, eviction and deadline queues. These queues also hold dead
+// entries, which no stream needs any more. slotMove.sweep subtracts the live count from a queue's length to count those.
 func (p *slotMove) queued(s *state) {
 	from, to := &p.from.local, &p.to.local
 	memory, unflushed := int64(s.hot.Size()), s.unflushed()
@@ -181,7 +182,7 @@ func (p *slotMove) moveCold(s *state) *state {
 	}
 	switch s.generation {
 	case p.to.generation:
-	case 0: // s equals its index row. So will the copy, since the child also translates object numbers when reading rows
+	case 0: // s matches its index row. The copy will too, since the child translates object numbers as it reads rows
 		s = s.clone(0)
 	default:
 		s = s.clone(p.to.generation)
@@ -262,8 +263,8 @@ func (p *slotMove) sweep() {
 	}
 }
 
-// divideDead recomputes the number of obsolete ("dead") entries in q and in dst. Call it after the divide method has
-// moved entries from q to dst. liveInDst is the number of entries in dst that are not obsolete.
+// divideDead recomputes the number of dead entries in q and in dst. Call it after the divide method has moved entries
+// from q to dst. liveInDst is the number of entries in dst that are not dead.
 func (q *lazyQueue[T]) divideDead(dst *lazyQueue[T], liveInDst int) {
 	dst.dead = len(dst.entries) - liveInDst
 	q.dead -= dst.dead

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// DefaultBucket is the built-in bucket, which serves /v1/stream/. Clients must give their buckets longer names, so
-// none of those can collide with this one.
+// DefaultBucket is the built-in bucket, which serves /v1/stream/. Its name is shorter than the minimum for the
+// buckets that clients create, so it cannot collide with theirs.
 const DefaultBucket = "v1"
 
 // MaxNameBytes bounds a stream's name, bucket included.

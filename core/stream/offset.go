@@ -178,7 +178,7 @@ func (i *Info) Resolve(o Offset) Offset {
 }
 
 // Legacy reports whether newly appended bytes get offsets in the format of release 0.1. That holds for a stream that
-// was migrated from that release, and for its forks. It stops holding after a restore, which gives all later bytes
+// was migrated from that release, and for its forks, until a restore. Bytes that are appended after a restore get
 // offsets in the current format.
 func (i *Info) Legacy() bool { return i.At(MaxOffset).Legacy() }
 

@@ -106,7 +106,7 @@ func (s *state) present() uint64 { return s.history.present(s.id) }
 // renew changes the incarnation in the stream's offsets. All positions after the given one get the given incarnation,
 // including those of future bytes. A restore uses this so that new bytes never get the offsets that lost bytes had.
 //
-// The position must not be lower than in any earlier call for this stream.
+// The position must be at least as high as the position of every earlier call for this stream.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
 	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes

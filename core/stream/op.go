@@ -113,7 +113,7 @@ const (
 )
 
 const (
-	noQuota     quotaRule = iota + 1 // no check of bucket limits; a subscription is checked before its OpMetadata
+	noQuota     quotaRule = iota + 1 // no check of bucket limits (those on subscriptions are checked before OpMetadata)
 	byteQuota                        // may add bytes to a bucket
 	streamQuota                      // may add a stream, and bytes
 )
@@ -124,7 +124,7 @@ const (
 )
 
 const (
-	sendOnce   resendRule = iota + 1 // after an unknown outcome, resent only if a producer lets the stream deduplicate it
+	sendOnce   resendRule = iota + 1 // resent after an unknown outcome only if it has a producer, which reveals duplicates
 	resendable                       // applying it twice is harmless
 )
 

@@ -30,7 +30,7 @@ type Plan struct {
 	From  uint64
 	To    uint64
 	Spans []Span
-	Ends  []uint64 // end positions of the appends in memory; set only on request
+	Ends  []uint64 // end positions of the appends in memory; set only if the caller asks for them
 }
 
 // AtTail reports whether the plan reaches the tail.
@@ -77,7 +77,7 @@ func appendSpan(dst []byte, s *Span) []byte {
 }
 
 // DecodePlan decodes buf, which must hold exactly one plan. The spans alias buf, which must not be modified afterwards.
-// The Info is copied: live readers hold it for a long time, and must not keep all of buf in memory.
+// The Info is copied, because live readers hold it for a long time, and an alias would keep all of buf in memory.
 func DecodePlan(buf []byte) (p Plan, err error) {
 	d := Decoder{buf: buf}
 	if d.byte() != planVersion {

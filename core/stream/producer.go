@@ -76,7 +76,8 @@ func (a *recordRanges) with(newest Records) *recordRanges {
 }
 
 // at returns the record range of one of the producer's recent appends. distance is 0 for the latest append, 1 for the
-// one before it, and so on. If that range is no longer stored, at returns UnknownRecords().
+// one before it, and so on. If that range is no longer stored, at returns UnknownRecords(). If the stream does not
+// count records (a is nil), it returns the zero value.
 func (a *recordRanges) at(distance uint64) Records {
 	switch {
 	case a == nil:
@@ -87,9 +88,9 @@ func (a *recordRanges) at(distance uint64) Records {
 	return a[distance]
 }
 
-// tuple returns the producer's id, and its last accepted epoch and sequence number. The result is safe to keep, because
-// p.id is a separate copy. The id in a decoded command points into a Raft log entry, so keeping that id would keep the
-// whole log entry in memory.
+// tuple returns the producer's id, and its last accepted epoch and sequence number. Keep this result rather than a
+// command's Producer. The id in a decoded command points into a Raft log entry, and would keep that whole entry in
+// memory, whereas p.id is a separate copy.
 func (p *producer) tuple() Producer { return Producer{ID: p.id, Epoch: p.epoch, Seq: p.seq} }
 
 // idleLonger orders producers by the time of their last append, then by id, so that every replica evicts the same one.

@@ -3,8 +3,8 @@ package stream
 import "strings"
 
 // TemporaryPrefix begins the id of a temporary producer. A client generates such an id only so that it can retry its
-// appends safely. It stops using the id without telling the server, so unused ids pile up. From feature version
-// temporaryLevel, temporary producers therefore have a separate limit, and are removed sooner than other producers.
+// appends safely. It stops using the id without telling the server, so unused ids pile up. From feature version 3
+// (temporaryLevel), temporary producers therefore have a separate limit, and are removed sooner than other producers.
 const TemporaryPrefix = "__ds-tmp-"
 
 const temporaryLevel = 3
@@ -25,7 +25,7 @@ const (
 	// its producers, and must fit into one block of an index table. A block holds at most 64 MiB.
 	maxTemporary = 60_000
 	// maxExpired bounds the cleanup work of an append: it removes at most this many expired temporary producers. The
-	// limit does not apply if all have expired, because their table is then dropped in one step.
+	// limit does not apply if all of a stream's temporary producers have expired: their table is then dropped at once.
 	maxExpired = 64
 )
 

@@ -14,7 +14,7 @@ type producerTable struct {
 	many *producerTree // used instead of the slice, permanently, once there are more than fewProducers
 }
 
-// fewProducers is the largest number for which a linear search is as fast as a tree.
+// fewProducers is the largest number of producers for which a linear search is as fast as a tree.
 const fewProducers = 16
 
 func (t *producerTable) len() int {
@@ -53,7 +53,7 @@ func (t *producerTable) each(fn func(*producer)) {
 //   - known is the producer's current state as find returns it, or nil for a new producer.
 //   - last holds the id, epoch and sequence number of the append.
 //   - next is the stream's tail after the append.
-//   - a holds the record ranges of the producer's latest appends.
+//   - The argument a holds the record ranges of the producer's latest appends.
 func (t *producerTable) accept(known *producer, last Producer, next uint64, now int64, a *recordRanges) Producer {
 	if known != nil && t.many == nil {
 		known.accept(last, next, now, a)

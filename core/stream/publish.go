@@ -47,7 +47,7 @@ func (i *Info) Inherited() *Published {
 // Inherit adds the stream snapshot of a fork's source to c, the command that creates the fork. p describes the
 // snapshot, and is nil if the fork inherits none. The snapshot's content is put at the start of c.Data.
 func (c *Command) Inherit(p *Published, content []byte) {
-	if c.Snapshot != nil { // remove the snapshot of an earlier attempt
+	if c.Snapshot != nil { // remove the content that an earlier call of Inherit put there
 		c.Data = c.Data[c.Snapshot.Size:]
 	}
 	c.Snapshot, c.Data = nil, c.Data[:len(c.Data):len(c.Data)]

@@ -13,7 +13,7 @@ type Rebuild struct{ in restorer }
 // NewRebuild starts to rebuild a group's state from a checkpoint. state and metadata are the outputs of Cut.State and
 // Cut.Metadata. The result has no streams yet; call Add for each. index may be nil. The error wraps ErrCodec.
 func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
-	r := &Rebuild{restorer{m: NewMachine(0)}} // the counters item sets the real group number
+	r := &Rebuild{restorer{m: NewMachine(0)}} // 0 is a placeholder: decoding state below sets the group number
 	r.in.m.UseIndex(index)
 	for _, items := range [][]byte{state, metadata} {
 		for in := bytes.NewReader(items); in.Len() > 0; {
@@ -97,9 +97,9 @@ func (m *Machine) Settle(share slot.Share, given []MovedSlots) {
 	})
 }
 
-// Salvage is used during a restore from a replica. It rescues flushed bytes whose cold object is lost, but which the
-// replica still has in memory. It marks these bytes, and all later bytes of their stream, as unflushed, so that they
-// will be flushed again. It calls lost to find out whether an object is lost. Call Settle afterwards.
+// Salvage is used during a restore from a replica. It rescues flushed bytes that the replica still has in memory, if
+// their cold object is lost according to the lost function. It marks these bytes, and all later bytes of their stream,
+// as unflushed, so that they will be flushed again. Call Settle afterwards.
 //
 // This method is unrelated to the type Salvage, which deals with a damaged index.
 func (m *Machine) Salvage(lost func(object uint64) bool) {

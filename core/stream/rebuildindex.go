@@ -67,7 +67,8 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	return &RebuiltIndex{t.disk, m.streams.disk, m.streams.disk.retain()}, nil
 }
 
-// intact returns an index with the newest tables of l, up to but not including the first one that is damaged.
+// intact returns an index with the tables of l that are newer than every damaged table. If no table is known to be
+// damaged, the result has no tables.
 //
 // Damage is detected only when a table is read. So intact reads all stream entries of the tables that it is about to
 // return. If it finds more damage, it tries again with fewer tables.
@@ -94,7 +95,9 @@ func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	}
 	m.streams.setDisk(r.disk)
 	m.streams.stampFloor, m.local.scanned = m.clock, scanned{}
-	for _, id := range tree(&m.objects).Keys() { // reset object.since: entries from a checkpoint lack their stamps
+	// Entries from a checkpoint do not have the log indexes of their last change and flush. object.since is a lower
+	// bound on those indexes, so it must become 0.
+	for _, id := range tree(&m.objects).Keys() {
 		o, _ := tree(&m.objects).Get(id)
 		o.since = 0
 		tree(&m.objects).Set(id, o)

@@ -89,7 +89,7 @@ func (r *reconciliation) addReferences() {
 		clear(batch)
 	}
 	for _, m := range r.groups {
-		frozen := m.Freeze() // iterate over a snapshot, because the flush function above changes m
+		frozen := m.Freeze() // iterate over a frozen copy, because the flush function above changes m
 		frozen.streams.eachRetained(func(s *state) bool {
 			if s.isFork() {
 				batch[s.fork.Source] = append(batch[s.fork.Source], s.fork.Ref)
@@ -99,7 +99,7 @@ func (r *reconciliation) addReferences() {
 			}
 			return true
 		})
-		// Record a read error in m too: after a spill, m may no longer have the damaged table.
+		// Copy a read error from frozen to m. A spill may have replaced the damaged table in m, so m might never notice.
 		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err())
 		frozen.Release()
 	}
@@ -158,7 +158,7 @@ func (m *Machine) drop(s *state) {
 //
 // Machine.update scans all streams, which is slow. So updateRetained first checks whether there is anything to change.
 // It looks up only the retained streams, which the index lists separately, and returns if selects is false for all of
-// them. It gives up this check after referenceBatch streams, because a scan is faster than that many lookups.
+// them. If there are more than referenceBatch of them, it scans anyway, which is faster than that many lookups.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
 	scan, seen := false, 0
 	m.streams.eachRetained(func(s *state) bool {
@@ -175,8 +175,8 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone repeats a deletion during a restore. The stream is still in the restored checkpoint, but a heartbeat says
-// that it was deleted later. Tombstone reports whether it deleted the stream.
+// Tombstone repeats a deletion during a restore. The stream is still in the restored checkpoint, but the manifest's
+// heartbeat says that it was deleted later. Tombstone reports whether it deleted the stream.
 //
 // Despite the name, it only soft-deletes the stream, because forks may still read it. Reconcile later removes the
 // stream if no fork reads it.

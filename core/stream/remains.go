@@ -64,7 +64,7 @@ type Fallback struct {
 	// same log index. That index is not known exactly, but is between From and To, inclusive.
 	//
 	// Both fields are 0 if no such bounds are known. They must also be 0 if the Fallback may lack some of the group's
-	// streams. With bounds, a Salvage may conclude that a stream that the Fallback lacks did not exist.
+	// streams, because nonzero bounds let a Salvage conclude that a stream missing from the Fallback did not exist.
 	From, To uint64
 	Share    slot.Share
 
@@ -221,9 +221,9 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	return m.Err()
 }
 
-// newerThan chooses between two substitutes for a lost stream entry: s, from the readable part of the damaged index,
-// and the entry in the Fallback f. It returns true to choose s, which it does if s may have changed after log index
-// f.From. If the age of f is unknown (f.From is 0), it chooses s unless s is a tombstone.
+// newerThan reports whether s is a better substitute for a lost stream entry than the entry in the Fallback f. s comes
+// from the readable part of the damaged index, and is better if it may have changed after log index f.From. If the age
+// of f is unknown (f.From is 0), s is better unless it is a tombstone.
 func (d *damagedIndex) newerThan(f *Fallback, s *state) bool {
 	if s.absent {
 		return f.From != 0 && s.changed > f.From

@@ -9,7 +9,7 @@ import (
 // the stream for the client (a closed stream's final offset, for example).
 type Result struct {
 	Err       error
-	Created   bool // OpCreate: the stream is new, and did not exist already
+	Created   bool // OpCreate: the command created the stream; false if it already existed
 	Duplicate bool // OpAppend: the stream had already accepted this append from the producer
 	Next      Offset
 	Closed    bool
@@ -50,24 +50,24 @@ type Info struct {
 	First       uint64         `json:",omitempty"` // earliest position that clients may read
 	FirstRecord uint64         `json:",omitempty"` // JSON streams: the number of the message at First
 	Snapshot    *Published     `json:",omitempty"` // the current stream snapshot, or nil; not to be modified
-	Counted     bool           `json:",omitempty"` // Records is known
+	Counted     bool           `json:",omitempty"` // the stream counts its messages, so Records is valid
 	Records     uint64         `json:",omitempty"` // JSON streams: the number of messages, which is also the next message's number
 	Digest      *Digest        `json:"-"`          // hash of the bytes up to Tail; nil if the stream predates digests and has not grown since
 	Attributes  string         `json:",omitempty"` // set only by Stat
 	Touched     int64          `json:",omitempty"` // last write or TTL renewal, in Unix milliseconds; set only in listings and by a node's Head method
-	Dates       []Dated        `json:"-"`          // the tail at earlier times; not to be modified; set only in listings of a local replica
+	Dates       []Dated        `json:"-"`          // earlier tails, with their times; read-only; set only in listings of a local replica
 	Age         int64          `json:"-"`          // seconds since this Info was known to be current; always 0 from a node
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }
 
 // ErrTooManyTemporaryProducers means that a stream has reached its limit of temporary producers. It wraps
-// ErrTooManyProducers, and is sent to other nodes with the code of that error. Edges of release 0.3 see only
-// ErrTooManyProducers. Later edges tell the two apart by the text, which therefore must not change.
+// ErrTooManyProducers, and the two errors share one error code between nodes. So edges of release 0.3 see only
+// ErrTooManyProducers. Later edges recognise this error by its text, which therefore must not change.
 var ErrTooManyTemporaryProducers = fmt.Errorf("too many temporary producers: %w", ErrTooManyProducers)
 
-// Errors of commands and lookups. A refused command changes nothing, with two exceptions: it may update the recorded
-// expiry of its streams, and an OpDelete may remove a pending fork (see cancelFork).
+// Errors of commands and lookups. A refused command changes nothing, with two exceptions: it may record or undo the
+// expiry of a stream that it names (see recordExpiry), and an OpDelete may remove a pending fork (see cancelFork).
 var (
 	ErrNotFound         = errors.New("stream not found")
 	ErrNoBucket         = errors.New("bucket not found")
@@ -104,7 +104,7 @@ var (
 var ErrIncompleteFork = fmt.Errorf("%w: a fork of this name is being created", ErrNotFound)
 
 // errIncomplete means that a command lacks a field that its operation needs, or is otherwise malformed. Only a bug or
-// another build can produce such a command.
+// a different build of the server can produce such a command.
 var errIncomplete = errors.New("command lacks what its operation is about")
 
 // Errors for a producer's epoch and sequence number (PROTOCOL.md 5.2.1).

@@ -19,7 +19,7 @@ const (
 	hasPending
 	hasProducerError
 	hasMovedError
-	hasMore // the result ends with a second byte of flags, and the fields that it announces
+	hasMore // the result ends with a second byte of flags and optional fields; see appendMore
 )
 
 const (

@@ -29,8 +29,8 @@ import (
 // created after a guess, and its incarnation is never confirmed, the recovery gives it new offsets.
 type Salvage struct {
 	m        *Machine
-	repaired []string      // files that were damaged without any loss
-	index    *damagedIndex // nil if no row is lost
+	repaired []string      // the damaged files of the index; reported as repaired only if nothing is lost
+	index    *damagedIndex // nil if no stream entry is lost
 
 	// from and to are log indexes that say how recent the stream entries from the Fallback are. Those entries include
 	// the effect of all commands up to "from", and of no command after "to". They may or may not include the commands
@@ -40,7 +40,7 @@ type Salvage struct {
 	// entries that the index has lost.
 	from, to uint64
 
-	frozen  map[Name]bool   // true: skip the stream's commands, as an earlier one is lost. false: replayed since creation
+	frozen  map[Name]bool   // true: skip the stream's commands, as one was lost. false: the replay created the stream
 	assumed map[Name]uint64 // the incarnation of each stream whose OpCreate is only guessed to have created it
 	created map[Name]uint64 // the incarnation of each stream that was created while a guess was unconfirmed
 	refused map[Name]bool   // streams in created that refused a command naming a lower incarnation than their own
@@ -62,7 +62,7 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		return child.salvage.clone(m), nil
 	}
 	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
-	if f != nil && f.Share != m.share { // f may lack some of m's streams: use its entries, but not From and To
+	if f != nil && f.Share != m.share { // f is for other slots, so it may lack streams of m: use its entries, but not From and To
 		f = &Fallback{each: f.each}
 	}
 	// If there is damage, original is not released, because the Salvage reads the intact tables until it ends.
@@ -73,9 +73,9 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		return v, err
 	}
 	// whole rebuilds the index, and reports whether all stream entries were recovered. That is so if the rebuilt
-	// entries have the count and the checksum that the Raft snapshot recorded. Such a match proves that each bit that
-	// was flipped to repair a block was the right one. It also proves that each substitute for a lost entry equals that
-	// entry.
+	// entries have the count and the checksum that the Raft snapshot recorded. readDamaged may have repaired a block
+	// by flipping a bit, and a match proves that it flipped the right one. A match also proves that each substitute for
+	// a lost entry equals that entry.
 	whole := func(f *Fallback) bool {
 		err = d.rebuild(m, f)
 		return err == nil && m.streams.sum == original.sum && m.streams.count == original.count

@@ -17,9 +17,9 @@ type sharedObjects struct {
 	objects []uint64 // sorted
 }
 
-// shareObjects records that the child group "to" references cold objects of this group. ranges maps the number of each
-// such object to the totals of the flushed ranges in it that move to the child. shareObjects transfers these totals
-// from this group to the child.
+// shareObjects records that the child group "to" references cold objects of this group. ranges has an item for each
+// such object, by object number. The item's counters (ranges, bytes, names) describe the object's flushed ranges that
+// move to the child. shareObjects subtracts them from this group's counters, and gives them to the child.
 func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 	if len(ranges) == 0 {
 		return
@@ -112,8 +112,8 @@ func rebuildShared(groups []*Machine) {
 //
 // Giving up such an object takes two commands:
 //   - First, propose OpReturn to the parent. It releases this group's reference.
-//   - Then propose OpSweep to this group. It removes the object from this group's garbage list, so it must come last:
-//     until then, the list shows that the reference may still need to be released.
+//   - Then propose OpSweep to this group. It removes the object from this group's garbage list. It must come last,
+//     because that list is the reminder that the reference may still need to be released.
 func (m *Machine) Borrowed(objects []uint64) (borrowed []uint64, lender uint32) {
 	for _, id := range objects {
 		if id&foreign != 0 {

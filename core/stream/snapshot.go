@@ -72,7 +72,7 @@ const (
 	undividedVersion = 3
 	dividedVersion   = 4
 	leveledVersion   = 5
-	migratedVersion  = 6 // may have offsets in the format of release 0.1, which release 0.2 would print wrongly
+	migratedVersion  = 6 // may have offsets in the format of release 0.1, which release 0.2 would format wrongly
 	level2Version    = 7 // for feature version 2; keeps release 0.2 from loading the state and applying older rules
 	localVersion     = 8 // a local snapshot, which is never sent to another node: see WriteLocal
 	level3Version    = 9 // for feature version 3; keeps release 0.3 from loading the state and applying older rules
@@ -93,7 +93,7 @@ const (
 	itemHot   // unflushed bytes of the preceding stream
 	itemSlots // this kind and the following ones exist from format version 4 on
 	itemShared
-	itemChild // replaces itemEnd; the snapshot of a split's child follows
+	itemChild // during a split, ends the parent's items in place of itemEnd; the child's snapshot follows
 	itemAccount
 	itemIndex // this kind and the following ones exist only in local snapshots (version 8)
 	itemUsage
@@ -214,8 +214,8 @@ func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnap
 //
 // If the snapshot is portable and large, ReadSnapshot spills idle streams to x while it reads.
 //
-// If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index that holds them. If one
-// of these tables is damaged, the Err method of the new machine reports that.
+// If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index that holds them. Damage
+// to one of these tables is reported by the Err method of the new machine.
 func (x *Index) ReadSnapshot(r io.Reader) (*Machine, error) {
 	m, err := x.readSnapshot(r)
 	if err != nil || m.child == nil {

@@ -56,8 +56,8 @@ type totals struct {
 // writeTotals writes the items that only a local Raft snapshot has: the list of index tables, and the totals over all
 // streams. (The reader of a portable snapshot recomputes the totals from the streams.)
 //
-// Call it after writing the items for bucket usage and for cold objects. Some totals are per bucket or per object. The
-// reader adds these to the accounts and objects that it has already decoded.
+// Call it after writing the items for the buckets' accounts and for cold objects. Some totals are per bucket or per
+// object, and the reader stores these in the accounts and objects that it has already decoded.
 func (s *Snapshot) writeTotals(e *itemWriter) {
 	t := s.streams
 	e.item(itemIndex, func(b []byte) []byte {

@@ -173,8 +173,8 @@ func appendChange(rows []row, old, next *state) []row {
 // the given row wins. total is an upper bound on the number of rows.
 //
 // oldest is true if the new table will be the oldest one in the index. Its tombstones then have no older rows to hide,
-// so merge drops them. It keeps the tombstones from after log index p.Published, because the next checkpoint must still
-// record those deletions.
+// so merge drops them, except those from after log index p.Published. The next checkpoint must still record those
+// deletions.
 func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
 	merged.group = p.group
 	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
@@ -252,8 +252,8 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		t.setDisk(p.next)
 		t.stampFloor = max(t.stampFloor, p.stampFloor)
 	} else if t.disk != nil {
-		// A FetchDue in progress assumes that the entries dropped above are still cached. Changing the pointer makes
-		// Admit reject the result of that fetch.
+		// A read of the index that Machine.FetchDue has prepared may be in progress. It assumes that the entries
+		// dropped above are still cached. Machine.Admit rejects its result if the pointer t.disk has changed.
 		t.disk = new(*t.disk)
 	}
 	l.scanned = scanned{}

@@ -45,8 +45,8 @@ type Child struct {
 	state *Snapshot
 	live  atomic.Pointer[Machine]
 
-	// salvage is set if a Salvage replayed the split. It is a copy of that Salvage from just after the split, and the
-	// replay of the child's log starts from this copy.
+	// salvage is nil unless the split was replayed to recover a damaged index (see Salvage). It is then a copy of the
+	// parent's Salvage from just after the split. The replay of the child's log starts from this copy.
 	salvage *Salvage
 }
 
@@ -154,7 +154,8 @@ type MovedSlots struct {
 	Group uint32
 }
 
-// Own sets the machine's slots to share, which must be the slots that the group got when the cluster was created.
+// Own tells the machine which slots its group owns. share must be the group's initial slots: those that it got when the
+// cluster was created.
 //
 // It does nothing if the group has been the parent or the child of a split. Such a group already knows its slots,
 // because a split records them in the replicated state.
@@ -202,7 +203,7 @@ func (m *Machine) moved(c *Command) error {
 	if c.Name != "" {
 		return m.checkKey(c.Name.Affinity())
 	}
-	if c.Metadata != nil && len(c.Metadata.Sets) > 0 { // all entries of a batch are in one slot, so checking the first is enough
+	if c.Metadata != nil && len(c.Metadata.Sets) > 0 { // a batch has only one slot, so check its first key
 		return m.CheckHome(HomeOf(c.Metadata.Sets[0].Key))
 	}
 	return nil

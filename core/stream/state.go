@@ -42,10 +42,10 @@ type state struct {
 	fork    *Fork
 	extra   *extraFields // nil for most streams
 
-	// The rest is never replicated.
+	// The remaining fields are never replicated.
 	changed    uint64 // log index of the last change; a flush does not count, unless it is a compaction
 	flushStamp uint64 // log index of the last flush
-	ticket     uint64 // identifies the stream's entry in local.dirty; 0 if it has none
+	ticket     uint64 // identifies the stream's item in local.dirty, the queue of streams to flush; 0: not queued
 }
 
 // writers holds a stream's last Stream-Seq and its producers. It is allocated separately to save memory, because most
@@ -183,12 +183,12 @@ type extraFields struct {
 	refs     []string   // the Fork.Ref of each fork that reads this stream
 	before   uint64     // number of records that a fork inherits
 	first    Mark       // the first byte that clients may read
-	start    Mark       // the first byte still stored; before first while trimmed bytes are kept for forks
+	start    Mark       // the first byte still stored; less than the field first while forks keep trimmed bytes
 	snapshot *Published // the current stream snapshot, or nil
 
 	identity   string // empty if the identity is derived from the name and creation time
 	attributes string
-	dates      []Dated // ascending; only in buckets with retention by age
+	dates      []Dated // record the age of the stream's bytes; ascending; only in buckets with retention by age
 }
 
 func (r *extraFields) clone() *extraFields {

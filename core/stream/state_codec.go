@@ -154,7 +154,7 @@ func (s *state) appendHot(dst []byte, from uint64, ends []uint64) []byte {
 	return dst
 }
 
-// state decodes the output of state.append. types may be nil.
+// state decodes the output of state.append. types interns the stream's content type, and may be nil.
 func (d *Decoder) state(types *mediaTypes) *state {
 	s := &state{name: Name(string(d.Bytes())), id: d.Uvarint()}
 	s.media = types.of(d.string())

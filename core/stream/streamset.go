@@ -31,8 +31,8 @@ type streamSet struct {
 	flushStamp uint64 // of the newest flush
 	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
 
-	excess    Excess   // extra memory of large cached entries, except those that the current command is changing
-	changing  []*state // see beginChange
+	excess    Excess   // memory that large cached entries need beyond the usual size; omits those in changing
+	changing  []*state // entries that the current command is changing; see beginChange
 	inCommand bool
 
 	applying *local // points to Machine.local during Apply, if there are index tables; otherwise nil
@@ -212,8 +212,9 @@ func (t *streamSet) ascend(startName Name, minIndex uint64, visit func(*state) b
 	}
 }
 
-// eachKeyed calls visit with each stream that has a secondary key of the given kind, until visit returns false. For
-// example, the kind keyRetained selects forks, their sources and hidden streams (see secondaryKeys).
+// eachKeyed calls visit with each stream that has a secondary key of the given kind, until visit returns false. Such a
+// key is an extra index row, by which the streams with some property are found without a full scan (see
+// secondaryKeys). For example, the kind keyRetained selects forks, their sources, and streams that clients cannot see.
 //
 // Cached streams are visited first. Their keys in the index may be out of date, so eachKeyed calls hasKey to find out
 // whether a cached stream should have such a key.

@@ -1,8 +1,8 @@
 package stream
 
 // tableRefs holds one owner's counted references to index tables. The owner is a Machine, a Snapshot, a Spill or a
-// Fetch. The release method empties the list, so a second call does nothing, and cannot close a table that another
-// owner still needs.
+// Fetch. The release method empties the list, so that calling it twice cannot close a table that another owner still
+// needs.
 type tableRefs []Table
 
 // retain returns a new reference to each index table. The caller must already hold a reference to each.
@@ -22,7 +22,7 @@ func (r *tableRefs) release() {
 	*r = nil
 }
 
-// setDisk replaces the index, and releases the tables of the former one.
+// setDisk replaces the set's stack of index tables (t.disk). It retains the new tables, and releases the old ones.
 func (t *streamSet) setDisk(disk *layers) {
 	former := t.refs
 	t.disk, t.refs = disk, disk.retain()

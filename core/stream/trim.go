@@ -79,8 +79,9 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed updates the totals and queues after a trim of s. The last two arguments say what the trim has dropped from
-// memory: unflushed is the number of unflushed bytes, and cached is the number of flushed ranges.
+// trimmed updates l.unflushed and the queues l.cached and l.dirty after a trim of s. The last two arguments say what
+// the trim has dropped from memory: the number of unflushed bytes, and the number of flushed ranges whose bytes were
+// still cached.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.died(cached, m.isCached)

@@ -10,8 +10,8 @@ import (
 // digest.
 //
 // From feature version 3, a trim that removes some of the buffered bytes therefore restarts the digest at the first
-// untrimmed byte. The buffer holds the end of the stream, so in this case it has all untrimmed bytes. The new digest is
-// computed from the buffer, without reading the stream's data.
+// untrimmed byte. The buffer holds the stream's last bytes, so if the trim reaches into it, every untrimmed byte is in
+// the buffer too. The new digest is computed from the buffer, without reading the stream's data.
 
 // DigestRestartLevel is the first feature version in which a trim also erases the trimmed bytes that a digest buffers
 // (see trimDigest).

@@ -6,8 +6,8 @@ import (
 )
 
 // The methods in this file do not modify the machine. They may run concurrently with each other, but not with Apply.
-// Their results stay valid while the machine applies later commands. They read the index for streams that are not
-// cached. A method without an error result skips entries that it cannot read, so check Err.
+// Their results stay valid while the machine applies later commands. If a stream's entry is not in memory, they read it
+// from the stream index. A method without an error result skips entries that it cannot read, so check Machine.Err.
 
 // Stat describes a stream as clients see it at now (Unix milliseconds), with its attributes. It fails with ErrGone, or
 // with an error that is or wraps ErrNotFound, ErrMoved or ErrIndex.

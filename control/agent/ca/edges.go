@@ -16,7 +16,7 @@ import (
 // node.
 type Edges struct {
 	Authorities Secret // the secret with the CA, which Files.Refresh maintains
-	Secret      Secret // one PEM text: the certificate, its key, and all authorities
+	Secret      Secret // the edges' secret, in PEM: their certificate, its key, and the authorities' certificates
 	Unit        string // the organizational unit by which nodes recognize edges
 }
 

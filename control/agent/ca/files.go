@@ -16,7 +16,7 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// Secret stores a value that all nodes share, such as the authorities.
+// Secret stores a value that all nodes share, such as the list of certificate authorities.
 type Secret interface {
 	// Read returns the value and its version, or an error that wraps objstore.ErrNotFound.
 	Read(ctx context.Context) ([]byte, objstore.Version, error)

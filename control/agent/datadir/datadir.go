@@ -21,8 +21,8 @@ import (
 
 // Names in the data directory.
 const (
-	previousDir = "previous"      // one subdirectory for each directory that was set aside
-	scratchDir  = "recovering"    // the new directory, while it is built
+	previousDir = "previous"      // holds old contents of the data directory, one subdirectory per replacement
+	scratchDir  = "recovering"    // holds the new contents while they are built
 	journalFile = "recovery.json" // exists while the contents are being replaced
 	lockFile    = "LOCK"          // held by a running node
 )
@@ -152,7 +152,7 @@ func (d Dir) SetAside(j Journal) error {
 // Undo moves the old contents back and deletes the scratch directory and the Journal file. Call it only in the stages
 // Building and Built.
 func (d Dir) Undo(j Journal) error {
-	if j.Stage == Built { // go back to Building first, so that a crash cannot get a half-deleted scratch directory installed
+	if j.Stage == Built { // otherwise, after a crash, a half-deleted scratch directory would count as complete
 		j.Stage = Building
 		if err := d.Save(j); err != nil {
 			return err

@@ -11,11 +11,12 @@
 // configurations that the groups' leaders report as committed. The leader of group 0 also plans the next placement
 // and the next split.
 //
-// A reconciler moves no replica or leadership while another member knows a newer member list or placement than it does.
+// A reconciler moves no replica or leadership while its own member list or placement is older than another member's.
 // Acting on the outdated version could undo changes that were made for the newer one.
 //
-// The members' reports also determine this node's readiness, without further requests: the node is not ready if it has
-// long been unable to reach some group's leader, while other members can serve more groups.
+// The members' reports also determine this node's readiness, without further requests. The node is not ready if it has
+// long been unable to reach some group's leader, and either it can serve no group or another member can serve more
+// groups than it can.
 //
 // The package uses Raft, the network and the stored records only through interfaces.
 package reconciler

@@ -11,8 +11,8 @@ import (
 // bootstrap writes the cluster's first member list (k.First). Only the leader of group 0 does this; on other nodes
 // bootstrap does nothing.
 //
-// Only the initial members know that list. The leader is always one of them, because no other node can become a voter
-// before a member list exists.
+// Only the initial members know k.First. At this point the leader is always an initial member, because no other node can
+// become a voter before a member list exists.
 func (k *Reconciler) bootstrap(ctx context.Context, own []placement.Replica) (progress bool) {
 	defer k.finish()
 	if k.First.Version == 0 || !leads(own, 0) || !k.bootstrapPlacement(ctx) {

@@ -95,8 +95,8 @@ func (k *Reconciler) unserved() string {
 		len(k.outage.since), len(k.status.Groups), group, lasted.Round(time.Second))
 }
 
-// UnservedGroups counts the groups whose leader this node could not reach in the last round. Unlike Unserved, it does
-// not wait until an outage has lasted for some time.
+// UnservedGroups counts the groups whose leader this node could not reach at the reconciler's last poll. Unlike
+// Unserved, it does not wait until an outage has lasted for some time.
 func (k *Reconciler) UnservedGroups() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -108,7 +108,7 @@ func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports ma
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // maxGap is long enough for a slow round
+	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // the last argument, maxGap, allows for a slow poll
 	k.outage.observe(k.voting(own), v, now, k.longestOutage()/2)
 	k.outage.worse = k.worse(v, reports)
 	why := k.unserved()

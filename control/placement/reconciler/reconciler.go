@@ -73,8 +73,8 @@ type Options struct {
 	// Unfit returns the reason why this node must not lead, such as a full disk, or "" if it may lead. It must not
 	// block. If the function is nil, the node may always lead.
 	Unfit func() string
-	// Cold reports whether this node has its copies of all cold objects. It must not block. If the function is nil, the
-	// copies count as complete.
+	// Cold reports whether this node can read all cold objects, from copies on its own disk or from a shared store. It
+	// must not block. If the function is nil, the node counts as having a copy of every object.
 	//
 	// Cold must be at least as current as Groups.View. Suppose that View has reported a log entry as applied, and that
 	// the entry refers to a new cold object. From then on, Cold must not report the copies as complete without having
@@ -92,9 +92,9 @@ type Options struct {
 	ReplaceAfter time.Duration // how long a member may be unreachable before its groups are reassigned; 10 min if 0
 
 	Limits   placement.Limits // placement.DefaultLimits if zero
-	PerNode  int              // see placement.Input
+	PerNode  int              // minimum number of groups per node that splits aim for; see placement.Input
 	Interval time.Duration    // time between idle rounds; 1 s if 0
-	PerGroup time.Duration    // the time between idle rounds is at least this, multiplied by the number of groups
+	PerGroup time.Duration    // raises Interval to at least PerGroup times the number of groups
 	Timeout  time.Duration    // for fetching a member's report; a move gets 10 times as long; 1 s if 0
 	Outage   time.Duration    // how long a group may lack a reachable leader before this node is unready; 10 s if 0; see longestOutage
 	Log      *slog.Logger     // nil disables logging
@@ -182,7 +182,7 @@ func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	own := k.Groups.View() // read before k.Cold, so that k.Cold covers the objects of every entry applied in own
+	own := k.Groups.View() // before k.report calls k.Cold, which must be at least as current (see Options.Cold)
 	return k.report(k.records(), own)
 }
 

@@ -21,8 +21,8 @@ var ErrNoCandidate = errors.New("no other member may lead")
 // ctx is canceled first, it returns context.Cause(ctx).
 func (k *Reconciler) StepDown(ctx context.Context) error {
 	k.stopLeading()
-	// The loop below wakes the reconciler again and again. Without a pause, it would use a whole CPU core while no
-	// other member is able to take over the leaderships.
+	// The loop below wakes the reconciler again and again. Without a pause, the loop and the reconciler would use a
+	// whole CPU core while no other member is able to take over the leaderships.
 	pause := backoff.Backoff{Schedule: backoff.Schedule{First: 2 * time.Millisecond, Longest: 250 * time.Millisecond}}
 	for k.leadsAny() {
 		if !k.hasCandidate() {

@@ -40,8 +40,8 @@ const (
 type Groups interface {
 	// Led returns the groups that the node leads, in order.
 	Led() []uint32
-	// Checkpointed reports whether this process knows that a checkpoint of the group was ever written to the store. If
-	// not, a missing root does not count as lost, because the root may never have existed.
+	// Checkpointed reports whether this process knows of any checkpoint of the group having been written. If it knows
+	// of none, a missing root does not count as lost, because the root may never have existed.
 	Checkpointed(group uint32) bool
 	// Objects returns the cold objects that the streams of a group need.
 	Objects(group uint32) []coldobject.ID
@@ -190,8 +190,8 @@ func (c *checker) checkSuspects(ctx context.Context) {
 // needed.
 //
 // Checking an object that a stream still references costs a request to the store. To limit these requests, a call skips
-// referenced objects once it has found 16 objects (batch) to be still lost. It never skips an object that no stream
-// references, because that object may no longer be needed, and can then be forgotten.
+// referenced objects once it has found 16 objects (the constant batch) to be still lost. Objects that no stream
+// references are never skipped, because the check may show that they are no longer needed and can be forgotten.
 func (c *checker) recheckObjects(ctx context.Context) {
 	findings, requests := c.Auditor.Objects(), 0
 	rand.Shuffle(len(findings), func(i, j int) { findings[i], findings[j] = findings[j], findings[i] })

@@ -1,7 +1,8 @@
 // Package backup lists, creates and deletes the named backups of a cluster.
 //
 // Each group records a backup in a metadata entry, called its note. This package only reads and writes the notes. The
-// flusher of each group's leader (package cold) sees them, and writes or deletes that group's part in the object store.
+// flusher of each group's leader (package cold) sees the notes. It writes or deletes the group's part of the backup, a
+// copy of the group's root in the object store.
 package backup
 
 import (
@@ -114,7 +115,7 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 // summarize combines the groups' notes of one backup into its Status.
 func summarize(notes []cold.BackupNote, groups int) Status {
 	s := Status{Name: notes[0].Name, Request: notes[0].Request, Of: groups}
-	missing := make(map[string]int) // counts by first missing key, so that a note copied by a split is counted once
+	missing := make(map[string]int) // by first missing key, so that a note and a split's copy of it count only once
 	for _, note := range notes {
 		s.Deleted = s.Deleted || note.Gone
 		switch {

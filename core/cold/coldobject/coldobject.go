@@ -55,11 +55,10 @@ type ID struct {
 	Object uint64
 }
 
-// Of returns the ID of the object that the given group refers to by the given number, in its state, read plans or
-// tables.
+// Of converts an object number, as it appears in the given group's state, read plans or tables, to the object's ID.
 //
 // Usually the object belongs to that group. But the child of a split also references objects of its parent. The number
-// of such an object encodes the owning group, and the returned ID names the owner.
+// of such an object encodes the group that owns it, and ID.Group is then that owner.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}

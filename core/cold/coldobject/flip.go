@@ -42,7 +42,9 @@ func findFlip(id ID, content []byte) (_ bitflip.Bit, found bool) {
 	}
 	block := uint64(0)
 	if f.version == versionZstd {
-		block = tableBlock // checksums use only the low 32 bits, so block++ then wraps around to block 0
+		// A compressed object starts with its block table, which has the number 2^32-1. Checksums use only the low 32
+		// bits of a block number, so the block after the table counts as block 0.
+		block = tableBlock
 	}
 	for at := int64(0); at+headerSize < end; block++ {
 		b := content[at:end]

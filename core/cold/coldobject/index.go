@@ -19,10 +19,10 @@ type Entry struct {
 	ID     uint64 // incarnation of the stream
 	From   uint64
 	To     uint64
-	Offset uint64 // logical offset of From in the object
+	Offset uint64 // where the byte at From is in the object's uncompressed payload
 
 	ends  []byte    // encoded record ends; shares the index's memory
-	marks []endMark // positions at which decoding of the record ends can resume
+	marks []endMark // points in ends from which decoding can start, to skip the earlier record ends
 }
 
 // Index lists the stream ranges in one cold object. It is the decoded form of the index at the object's end, and is
@@ -167,8 +167,8 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 // footer and the whole index, so no second read is needed.
 const tailSize = 64 << 10
 
-// ReadIndex reads and verifies an object's index, given the object's stored size. It returns a *CorruptionError or an
-// error of the source.
+// ReadIndex reads and verifies an object's index, given the object's stored size. Any error is a *CorruptionError,
+// or comes from src.
 func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
 	index, err := readIndex(ctx, src, id, size)
 	if damagedCopy(src, err) {

@@ -12,8 +12,8 @@ import (
 //   - the total size of the object's uncompressed payload, in 4 bytes;
 //   - for each block, the stored length of its payload minus one, in 2 bytes.
 const (
-	tableBlock = math.MaxUint32 // pseudo block number, used in the block table's checksum
-	tableFixed = 4              // size of the field that precedes the block lengths
+	tableBlock = math.MaxUint32 // stands in for a block number in the block table's checksum
+	tableFixed = 4              // size of the table's field for the total payload size
 
 	// HeadSize is how many leading bytes suffice to decode the layout of any object.
 	HeadSize = headerSize + tableFixed + 2*MaxData/BlockSize

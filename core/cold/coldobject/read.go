@@ -116,7 +116,7 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 		if err := q.readHead(ctx); err != nil {
 			return nil, err
 		}
-		// Do not fail yet if the block table cannot be decoded. Damage to the first header can make an uncompressed
+		// Do not fail yet if the layout cannot be decoded. Damage to the first block's header can make an uncompressed
 		// object look compressed, although its other blocks are still readable. After an error, l is the zero layout,
 		// so the object is read as uncompressed. Report tableErr only if that read finds damage too.
 		l, tableErr = decodeLayout(q.head, q.id)

@@ -164,9 +164,9 @@ func chooseFitting(objects map[uint64]usage, stale map[uint64]bool) map[uint64]b
 // least 1 MiB, and less than a quarter of it is live (still referenced). Compacting such an object frees at least three
 // times as many bytes as it copies.
 //
-// The bytes of the object's own index count as live too. Otherwise an object with a large index could look sparse right
-// after compaction, and be compacted again. The index's exact size is not known here, so usage.places, the estimated
-// size of a list of the live ranges, stands in for it.
+// The bytes of the object's own index count as live too. If they did not, an object with a large index could look
+// sparse right after compaction, and be compacted again. The index's exact size is not known here, so usage.places, the
+// estimated size of a list of the live ranges, stands in for it.
 func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64]bool {
 	found := map[uint64]bool{}
 	if size == nil {
@@ -227,7 +227,7 @@ func planEmptying(v View, objects map[uint64]bool) []Copy {
 
 const (
 	oneRead  = 8 << 20          // bytes that a reader gets with one request
-	fewReads = stream.FewRanges // target number of ranges of a long-unused stream (see idle), plus one per oneRead bytes
+	fewReads = stream.FewRanges // a long-unused stream (see idle) may keep this many ranges, plus one per oneRead bytes
 )
 
 // planJoins plans copies for streams that are stored in many small ranges. Each copy joins adjacent ranges into one, so

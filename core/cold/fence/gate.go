@@ -13,8 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// admitTimeout is how long Admit waits for the Gate to open. It equals the time for which a command waits for a leader
-// if its group has none.
+// admitTimeout is how long Admit waits for the Gate to open. It equals the time that a command waits for its group to
+// elect a leader.
 const admitTimeout = 10 * time.Second
 
 // Gate decides whether a node may propose commands. It is unrelated to a bucket's creation fence, which other packages

@@ -101,7 +101,7 @@ func NewGuard(o Options) *Guard {
 // Gate returns the Guard's Gate. The node must call Gate.Admit before it proposes any command.
 func (g *Guard) Gate() *Gate { return g.gate }
 
-// Stopped reports whether Stop has been called. From then on, the node must not write to the object store.
+// Stopped reports whether Guard.Stop has been called. From then on, the node must not write to the object store.
 func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
 // Run does the Guard's work until ctx is done:
@@ -188,9 +188,9 @@ func (g *Guard) tryVerify(ctx context.Context) (manifest.Identity, error) {
 	o := &g.options
 	id, err := o.Identity.Ensure(ctx)
 	if err != nil {
-		// Group 0 stores the identity and has no quorum, so the store cannot be verified now. If this node leads other
-		// groups, let commands pass the Gate, so that those groups can serve. If it leads none, it is merely waiting
-		// for its peers to start, and commands keep waiting.
+		// The identity is stored in group 0, which has no quorum, so the store cannot be verified now. If this node
+		// leads other groups, let commands pass the Gate, so that those groups can serve. If it leads none, it is
+		// merely waiting for its peers to start, and commands keep waiting.
 		if len(o.Groups.Led()) > 0 {
 			g.open(ctx)
 		}

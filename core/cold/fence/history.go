@@ -17,8 +17,9 @@ const rootsAtOnce = 32
 // got. history checks that each group's lineage still includes the commands up to that point. It only reads, so a node
 // that fails the check leaves the store unchanged.
 //
-// It reads the store first, and only then asks for the lineages. Each lineage covers all commands that were committed
-// before the request, and the store shows only committed commands. So a replica that merely lags never fails the check.
+// history reads the store first, and only then asks the groups for their lineages. A lineage covers all commands that
+// were committed before it was asked for, and the store shows only committed commands. So a replica that merely lags
+// never fails the check.
 type history struct {
 	groups Groups
 	roots  objstore.Conditional

@@ -19,7 +19,7 @@ import (
 // final but lacks that snapshot. The zero value is ready to use.
 type Endings struct {
 	mu   sync.Mutex
-	root struct{ term, applied, newest uint64 } // the stored root; term is 0 if unknown; for newest, see e.known
+	root struct{ term, applied, newest uint64 } // the stored checkpoint; term is 0 if unknown; newest is its e.known
 
 	list       []ended // oldest first
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
@@ -30,7 +30,7 @@ type Endings struct {
 	// store.
 	beforeCut          int    // number of leading elements of e.list that ended before the cut
 	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
-	known              uint64 // the cut has the streams up to this incarnation; 0 if a pending fork may yet add one
+	known              uint64 // e.newest, or 0 if the cut has pending forks, which become visible only later
 	incompleteSinceCut bool   // e.list lacks some streams that ended since the cut
 }
 
@@ -167,7 +167,7 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 	for name, id := range newest {
 		info, err := m.Stat(name, now)
 		if err == nil && info.Present() <= id || errors.Is(err, stream.ErrMoved) {
-			continue // the stream had not expired after all, or a split has moved it to a group that now reports it
+			continue // the stream is live again (its expiry was undone), or a split has moved it and its new group reports it
 		}
 		s.Ended = append(s.Ended, manifest.Ended{
 			Name: string(name), ID: id, Kept: errors.Is(err, stream.ErrGone), Again: err == nil, Replaced: err == nil,

@@ -75,7 +75,7 @@ type Reporter struct {
 
 const statusesCall = rpc.JSON[rpc.None, Statuses](rpc.Statuses)
 
-// Asker returns an implementation of Reporter.Ask, which requests a member's statuses with an RPC through c.
+// Asker returns a function for Reporter.Ask. The function requests a member's statuses with an RPC through c.
 func Asker(c rpc.Caller) func(context.Context, string) (Statuses, error) {
 	return func(ctx context.Context, member string) (Statuses, error) {
 		return statusesCall.Ask(ctx, c, member, rpc.None{})
@@ -179,7 +179,7 @@ func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	}
 	g.View(func(m *stream.Machine, now int64) { s = g.Endings().status(m, term, now) })
 	if s.Term != 0 {
-		if head := g.Lineage().Head(); head.Term == term { // otherwise head.Last is a log index of a later leader's term
+		if head := g.Lineage().Head(); head.Term == term { // otherwise head.Last belongs to another leader's term
 			s.Confirmed = head.Last
 		}
 	} else if g.Endings().overflowed() {

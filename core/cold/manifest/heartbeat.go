@@ -21,7 +21,8 @@ const HeartbeatEvery = 10 * time.Second
 // MaxHeartbeat bounds an encoded heartbeat, in bytes.
 const MaxHeartbeat = 4 << 20
 
-// Heartbeat holds the latest status that each group's leader has confirmed. One node rewrites it every few seconds.
+// Heartbeat holds the latest status that each group's leader has confirmed. The leader of group 0 rewrites it every few
+// seconds.
 type Heartbeat struct {
 	Store  string        `json:"store"`
 	Epoch  uint64        `json:"epoch"`
@@ -36,7 +37,7 @@ type Heartbeat struct {
 type GroupStatus struct {
 	Term    uint64  `json:"term"`            // term of the current root; 0 if the group's status is unknown
 	Applied uint64  `json:"applied"`         // log index of the current root
-	Age     int64   `json:"age"`             // age of the confirmation when the heartbeat was written, in milliseconds; may be overestimated
+	Age     int64   `json:"age"`             // milliseconds from the leader's report to the heartbeat's write; may be too high
 	New     bool    `json:"new,omitempty"`   // the group may have streams that the root's checkpoint lacks
 	Ended   []Ended `json:"ended,omitempty"` // streams of the root that have since been deleted or changed
 

@@ -32,8 +32,8 @@ type Identity struct {
 	// field) of that other store.
 	Parent string `json:"parent,omitempty"`
 	// Compress permits compression: with --cold-compress auto, nodes compress the objects in this store only if it is
-	// true. It is false only if release 0.2 created the identity. Readers that run 0.2 may then still use the store,
-	// and they cannot read compressed objects.
+	// true. It is false only if release 0.2 created the identity. Such a store may still have readers that run 0.2,
+	// which cannot read compressed objects.
 	Compress bool `json:"compress,omitempty"`
 	// Copy is true for a store that only holds backups copied from another store. A cluster may be restored from such a
 	// store, but must not otherwise use it. Even the cluster that wrote the backups must not: its groups may no longer
@@ -77,7 +77,8 @@ func (id Identity) admits(want Identity) error {
 	case id.Copy && !want.Copy:
 		return fmt.Errorf("%w: %s marks it as a store of copied backups: restore from it, or choose another bucket or prefix for --cold",
 			ErrForeign, IdentityKey)
-	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots: // ignore the other fields, which earlier releases drop
+	case id.Store == want.Store && id.Epoch == want.Epoch && id.Groups == want.Groups && id.Slots == want.Slots:
+		// The other fields may differ, because earlier releases do not keep them.
 		return nil
 	case id.Store != want.Store:
 		return fmt.Errorf("%w: %s names store %s, and this is %s: choose another bucket or prefix for --cold",

@@ -33,8 +33,9 @@ const (
 	// afterPinned is the number of further spans that Extend keeps after each pinned span.
 	//
 	// The lineage must keep the span of the leader that last claimed the root. Normally that span is pinned. But
-	// pinning is a separate step after the claim, and the leader may crash in between. That leader's unpinned span then
-	// closely follows an earlier leader's pinned span, so it is among the further spans that Extend keeps.
+	// pinning is a separate step after the claim, and the leader may crash in between. The span of the root's previous
+	// writer then stays pinned, and the crashed leader's span follows closely after it. Keeping a few spans after each
+	// pinned one therefore keeps the crashed leader's span too.
 	afterPinned = 3
 )
 
@@ -64,9 +65,11 @@ func (l Lineage) Head() Span {
 	return l[len(l)-1]
 }
 
-// Extend returns the lineage with the span of a new leadership appended. It drops old spans to bound the lineage's
-// size. It keeps the recent spans and the pinned ones, up to maxRecentSpans and maxPinnedSpans. It also keeps the very
-// first span, and the afterPinned spans that follow the first span or a kept pinned one.
+// Extend returns the lineage with the span of a new leadership appended. To bound the lineage's size, it drops every
+// old span except:
+//   - the newest maxRecentSpans spans, counting the new one;
+//   - the very first span, and the newest maxPinnedSpans pinned spans;
+//   - the few spans (see afterPinned) that follow the first span or one of those pinned spans.
 func (l Lineage) Extend(next Span) Lineage {
 	keep, pinned := make([]bool, len(l)+afterPinned), 0
 	for i, s := range slices.Backward(l) {

@@ -100,7 +100,7 @@ func CheckOverlap(ctx context.Context, b objstore.Store) error {
 	return nil
 }
 
-// Versions of the manifest's format. Tables record no version; they have the version of the root that references them.
+// Versions of the manifest's format. A table records no version: it has that of the root that references it.
 const (
 	Version = 1
 	// VersionOfSplits is the version of documents that record a group's slots. The higher version makes releases that
@@ -159,7 +159,7 @@ type replacement struct {
 	nonce  string                 // random, stored in the document: identifies this write if its response is lost
 	encode func() ([]byte, error) // encodes the document for each attempt
 	put    func(data []byte) error
-	reload func() (nonce string, err error) // reads the stored document; an error means that it must not be replaced
+	reload func() (nonce string, err error) // returns the stored document's nonce; an error ends the attempts
 }
 
 // run writes the document, and retries after conflicts. After an error, the write may or may not have taken effect.

@@ -24,7 +24,7 @@ type Root struct {
 	Group    uint32  `json:"group"`
 	Term     uint64  `json:"term"`           // of the leader that wrote the root
 	Nonce    string  `json:"nonce"`          // random: lets a writer recognize its own root after a lost response
-	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if the group has none in this epoch
+	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if there is none in this store epoch
 	Cut      int64   `json:"cut"`            // time of the checkpoint's last successful command, in Unix milliseconds
 	State    []byte  `json:"state"`          // the group's state other than its streams
 	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
@@ -158,8 +158,8 @@ func (w *Writer) WithLineage(current func() Lineage) *Writer {
 // Replaced identifies the leader that wrote the previous root, which Claim has overwritten. It returns the ID of that
 // leader's span in the lineage, or "" if the previous root had no lineage.
 //
-// Pass the ID to Lineage.Pin, which unpins that span. The lineage needed the span only to check the previous root (see
-// Span.Pinned).
+// Pass the ID to Lineage.Pin as its replacedID argument. That span was pinned only so that the previous root could be
+// checked against it (see Span.Pinned), so Pin now unpins it.
 func (w *Writer) Replaced() string { return w.replaced }
 
 // Claim fences the leaders of earlier terms: it rewrites the root with the given term and otherwise the same content.

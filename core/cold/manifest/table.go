@@ -119,11 +119,11 @@ func (t *Table) check() error {
 }
 
 // BlockSize is the size at which a table's block is full, so that the next entry starts a new block. A block can be
-// smaller only if it is the last one, or if the next entry exceeds largeEntry.
+// smaller than this only if it is the last one, or if the next entry exceeds largeEntry.
 const BlockSize = 64 << 10
 
 // largeEntry is the size above which an entry has a block to itself, so that lookups of neighbouring entries do not
-// fetch it.
+// fetch the large one.
 const largeEntry = 4 * BlockSize
 
 // TableWriter packs entries into the blocks of a table. The zero value is ready.

@@ -4,7 +4,7 @@
 //
 // Access to each stream or other resource in a request is checked once, by the node that parses the resource's name.
 // Usually that is the node with the client's connection. When that node forwards an append to a leader, the leader does
-// not check it again, because it accepts calls only from nodes of the cluster.
+// not repeat the check, because only nodes of the cluster can call the leader.
 //
 // Subscription requests differ, because their body names streams, and only the node that serves the request parses the
 // body. So such a request is proxied with the client's headers, and the serving node checks access to those streams.
@@ -207,7 +207,7 @@ var (
 // Unauthenticated is the refusal of a request without a valid credential.
 type Unauthenticated struct {
 	Challenge string // value of WWW-Authenticate, such as `Bearer realm="ursula"`
-	Reason    string // for the client, such as "the token has expired"; without the token
+	Reason    string // shown to the client, such as "the token has expired"; must not contain the token
 }
 
 // Error implements error.
@@ -242,8 +242,8 @@ func Explain(header http.Header, err error) {
 	}
 }
 
-// ErrUnverifiable is status 503: the credential may be valid, but the server cannot check it now.
-// The text of an error that wraps it is for the client.
+// ErrUnverifiable results in status 503: the credential may be valid, but the server cannot check it now.
+// The text of an error that wraps it is shown to the client.
 var ErrUnverifiable = errors.New("the token cannot be verified now")
 
 // retryUnverifiable is the value of the Retry-After header, in seconds, in a response to ErrUnverifiable.

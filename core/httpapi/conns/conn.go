@@ -24,9 +24,9 @@ type Conn struct {
 	listener  *Listener
 	accepted  time.Time
 	address   string                 // client name made from the peer's IP address; used until Charge is called
-	refused   atomic.Bool            // promote found no room for it, or MarkRefused was called
+	refused   atomic.Bool            // Listener.promote found no room for it, or MarkRefused was called
 	index     int                    // in listener.conns, or in listener.spares; guarded by listener.mu
-	spare     atomic.Bool            // it is above the limit, in listener.spares; changes under listener.mu
+	spare     atomic.Bool            // in listener.spares, beyond the connection limit; changes under listener.mu
 	displaced atomic.Bool            // it is being closed because a spare connection took its place
 	client    atomic.Pointer[string] // name from the last call of Charge; nil before the first
 	state     atomic.Int64
@@ -142,7 +142,9 @@ func (c *Conn) Charge(client string) bool {
 	}
 	switch last := c.client.Load(); {
 	case last == nil:
-		c.listener.mu.Lock() // takeSlot must not see c without a client and make it spare after the check below
+		// Listener.takeSlot may move a connection that has no client to listener.spares. The lock ensures that this
+		// cannot happen to c after the check of c.spare below.
+		c.listener.mu.Lock()
 		c.client.Store(new(client))
 		c.listener.mu.Unlock()
 	case *last != client:

@@ -2,8 +2,9 @@
 // client still read the last response.
 //
 // At the limit, a new connection replaces the one that has been idle for longest. Connections that have never sent a
-// request are closed first, and those with a very recent request are kept. If none is idle, the new client gets a
-// complete error response. A lack of file descriptors or other resources delays Accept, but does not make it fail.
+// request are closed first, and those that served one within Options.KeepUsed are kept. If no connection can be closed,
+// the new client gets a complete error response (Options.Refusal). A lack of file descriptors or other resources delays
+// Accept, but does not make it fail.
 //
 // Options.Spare selects another policy, which shares the limit fairly among clients. The listener learns who the client
 // of a new connection is only from its first request. So it accepts a few connections above the limit, which are called
@@ -15,7 +16,8 @@
 // Under this policy, the listener evicts an idle connection whose client is still unknown in only two cases: a new
 // connection arrives while MaxRefused spare ones are already open, or accepting a connection fails.
 //
-// The kernel buffers up to maxUnsent bytes for a client that does not read.
+// The listener configures each socket so that the kernel queues only about maxUnsent bytes for a client that does not
+// read its responses.
 //
 // The HTTP server must report which connections are idle. It either calls Conn.MarkIdle and Conn.MarkActive, or uses
 // TrackState as its http.Server.ConnState.

@@ -41,7 +41,7 @@ type Listener struct {
 	net.Listener
 	options Options
 	began   time.Time
-	refused [MaxRefused]*net.TCPConn // used only by the goroutine in Accept
+	refused [MaxRefused]*net.TCPConn // ring of the latest refused connections; only the goroutine in Accept uses it
 	closing sync.Once
 	closed  chan struct{}
 
@@ -49,7 +49,7 @@ type Listener struct {
 
 	mu     sync.Mutex
 	conns  []*Conn
-	spares [MaxRefused]*Conn // above the limit
+	spares [MaxRefused]*Conn // connections accepted above the limit; see Options.Spare
 	next   int               // index at which the next search for an idle connection begins
 }
 

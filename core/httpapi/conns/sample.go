@@ -98,9 +98,9 @@ func (s *sample) ofLargestUser(other string) *Conn {
 //   - the remaining waiting connections: first those of the remote address that has the most of them, and then by age,
 //     oldest first.
 //
-// A known client loses a recently used connection only if it has more connections than there are in the last group. So
-// during a flood of new connections, the listener mostly closes connections of the flood. Known clients lose only idle
-// connections.
+// A known client loses only idle connections. It loses a recently used one only if its connections outnumber the
+// remaining waiting connections. A flood of new connections makes those numerous, so the listener then mostly closes
+// connections of the flood.
 func (s *sample) evictionOrder(spares []*Conn) []*Conn {
 	var refused, waiting []*Conn
 	byAddress := make(map[string]int)

@@ -5,8 +5,8 @@ import "slices"
 // admitSpare accepts a connection even if the limit is reached. A connection above the limit is called spare, and is
 // kept in l.spares. Whether it may stay open depends on its client, which only its first request reveals.
 //
-// admitSpare closes other connections in only two cases: l.spares has no free place for c, or Options.Max now returns
-// less than the number of connections in l.conns.
+// admitSpare closes other connections in only two cases: l.spares has no free place for c, or the limit (Options.Max)
+// has dropped below the number of connections in l.conns.
 func (l *Listener) admitSpare(c *Conn) {
 	for l.Stats().Open > l.limit() {
 		if !l.evictExpendable() {
@@ -98,8 +98,8 @@ func (l *Listener) promote(c *Conn, client string) bool {
 //
 // If l.conns is full, c swaps places with a connection in it, so that no additional file descriptor is needed:
 //   - The first choice is an idle connection whose client is still unknown. That connection stays open, in l.spares.
-//   - If there is none and displace is true, sample.ofLargestUser may pick a connection of the client that has the
-//     most. That connection is closed.
+//   - If there is none and displace is true, sample.ofLargestUser may pick a connection of the client with the most
+//     connections. The picked connection is closed.
 func (l *Listener) takeSlot(c *Conn, client string, displace bool) bool {
 	limit := l.limit()
 	l.mu.Lock()

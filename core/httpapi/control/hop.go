@@ -71,8 +71,8 @@ func (h *Hop) Or(here http.Handler) http.Handler {
 }
 
 // OrAny returns the handler for subscription requests on an edge, which must forward all of them. Like Hop.Or, it
-// forwards a request to the leader of the subscription's group. If it knows no leader for a request, it calls reachable
-// to get some other node, and forwards the request there. If reachable returns "", the response has status 503.
+// forwards a request to the leader of the subscription's group. If no leader is known, or the request is not about a
+// single subscription, it forwards the request to the node that reachable returns. If that is "", the status is 503.
 func (h *Hop) OrAny(reachable func() string) http.Handler {
 	return h.Or(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if node := reachable(); node != "" {

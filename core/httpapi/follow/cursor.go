@@ -36,11 +36,11 @@ type cursor struct {
 	encoding sse.Encoding
 	legacy   bool
 	phase    phase
-	again    bool // the stream has changed since the read in progress began
+	again    bool // the stream changed after the current read began, so it must be read again
 	tried    bool // at least one read has finished
 	delayed  bool // the client was sent a "delayed" event
 	lagging  bool // the last SSE event did not bring the client up to date
-	flagged  bool // it is in inbox.flagged; guarded by inbox.mu
+	flagged  bool // this cursor is in inbox.flagged; guarded by inbox.mu
 }
 
 // request returns the store request that reads up to turnBytes bytes from the position in s.
@@ -54,7 +54,7 @@ func (c *cursor) covers(e *stream.Event) bool {
 	return e.ID == c.present && c.id != 0 && e.To <= c.From.Position && !e.Closed && !e.Gone
 }
 
-// isContiguous reports whether the data of the change e can be sent to the client as it is, without a read. That needs
+// isContiguous reports whether the data of the change e can be sent to the client directly, without a read. That needs
 // three things:
 //   - e includes the appended bytes. Some changes report only their range.
 //   - Those bytes begin at the client's offset.

@@ -2,13 +2,13 @@
 // streams with a prefix (Prefix). docs/use/following.md describes the events.
 //
 // A request of either kind registers its streams or its prefix with the change feed. The feed passes the registration
-// on to the nodes, which then report those changes. The request starts to read only after all reachable nodes have the
-// registration. So it misses no change: either a read sees the change, or the feed reports it. If the feed reports a
-// gap instead, the request reads everything again.
+// on to the nodes, which then report changes to those streams. The request starts to read only after all reachable
+// nodes have the registration. So it misses no change: either a read sees the change, or the feed reports it. If the
+// feed may have lost changes, it reports a gap, and the request reads everything again.
 //
 // Invariants:
-//   - a List sends the bytes of each stream once and in order. It uses the data of a change only if that begins at
-//     the client's offset, and otherwise reads the stream;
+//   - a List sends the bytes of each stream once and in order. It sends the data that comes with a change only if
+//     the data begins at the client's offset. Otherwise it reads the stream;
 //   - a Prefix never sends an older state of a stream after a newer one. Changes may arrive out of order, so it takes
 //     only the stream's name from a change. It gets the state from a linearizable lookup, and runs only one lookup of
 //     a stream at a time;
@@ -121,9 +121,9 @@ const (
 // name prefix counts as following one stream.
 type Size struct{ Streams, NameBytes int }
 
-// Slots returns how many slots a request of this size takes. The server has a fixed number of slots for all requests
-// that follow many streams, which bounds their memory. (These are not the hash slots of stream names.) A request takes
-// one slot for every 10 streams, or one for every 4 KiB of names if that is more.
+// Slots returns how many slots a request of this size takes: one for every 10 streams, or one for every 4 KiB of names
+// if that is more. A slot here is a unit of capacity, unrelated to the hash slots of stream names. All List and Prefix
+// requests share a fixed number of slots, which bounds their memory.
 func (s Size) Slots() int { return max((s.Streams+9)/10, s.NameBytes/(4<<10)) }
 
 // Server serves List and Prefix requests, and holds the limits on memory and concurrent reads that they all share. Its

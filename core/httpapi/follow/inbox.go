@@ -18,7 +18,7 @@ type inbox struct {
 	mu      sync.Mutex
 	cursors []*cursor // sorted by name, which takes less memory than a map
 	mem     allowance
-	waiting int // bytes in in.changes; in.mem also counts the changes that the list is sending
+	waiting int // bytes in in.changes; in.mem counts these, plus the changes taken but not yet released
 	changes []change
 	flagged []*cursor
 	gap     bool

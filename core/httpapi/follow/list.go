@@ -16,7 +16,7 @@ import (
 type List struct {
 	server  *Server
 	client  *Client
-	cursors []*cursor // in the order of the request; up to half of them may be finished and not removed yet
+	cursors []*cursor // one per stream, in request order; up to half may be of streams already dropped
 	refused []refusal // unreadable streams, kept until their error events are sent
 	inbox   inbox
 	reads   reads
@@ -114,7 +114,7 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 		l.inbox.clear()
 	}()
 	l.changes.Await(ctx)
-	l.inbox.clear() // the first reads will cover these changes
+	l.inbox.clear() // discard the changes so far; the reads that readAll schedules will see their data
 	l.readAll()
 	for ctx.Err() == nil && l.open.Streams > 0 {
 		l.step(ctx)
@@ -269,7 +269,7 @@ func (l *List) takeResult(r *result) {
 	case c.phase == done:
 	case !r.page.AtTail:
 		l.reread(c, &l.reads.backlog)
-	case c.lagging: // the page ends at an outdated tail, and the feed may never report the appends after it
+	case c.lagging: // the tail that the read saw may be outdated, and the feed may never report the missed appends
 		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)

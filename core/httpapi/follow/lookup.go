@@ -15,8 +15,8 @@ import (
 // AttributeBatch is the number of streams whose attributes are looked up at a time. The attributes of that many streams
 // need at most 1 MiB.
 //
-// The listings that nodes return omit attributes, so each stream needs its own look-up (a call of Head). Look-ups
-// include attributes in older releases as well, so this works even while a cluster is only partly upgraded.
+// The listings that nodes return omit attributes, so each stream needs its own look-up (a call of Head). Nodes of older
+// releases also return attributes from Head, so this works even while a cluster is only partly upgraded.
 const AttributeBatch = 64
 
 // Found is the result of looking up one stream: its state, or an error.

@@ -47,7 +47,7 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
 	defer p.conn.close()
-	p.conn.write("id:listing\n\n") // an EventSource returns the id in Last-Event-ID, which identifies a reconnect
+	p.conn.write("id:listing\n\n") // an EventSource sends this id back in Last-Event-ID, so its reconnects are recognizable
 	p.conn.flush()
 
 	follower, keys := p.server.options.Feed.Follow(&p.changed), []feed.Key{feed.Prefix(text)}
@@ -159,9 +159,8 @@ func (p *prefix) listPage(ctx context.Context, after stream.Name) (last stream.N
 	return after, more, nil
 }
 
-// attributeBytes returns the most bytes of memory that attributes can take while the states of some streams are sent.
-// The argument is the number of those streams. The attributes of at most AttributeBatch streams are in memory at a
-// time.
+// attributeBytes returns how much memory to reserve for attributes while the states of the given number of streams are
+// sent. The attributes of at most AttributeBatch streams are in memory at a time.
 func (p *prefix) attributeBytes(streams int) int64 {
 	if !p.attributes {
 		return 0
@@ -299,7 +298,7 @@ type changedNames struct {
 
 	mu      sync.Mutex
 	mem     allowance
-	waiting int // bytes in c.names; c.mem also counts the names that are being reported
+	waiting int // bytes charged for c.names; c.mem holds these, plus those of names taken but not yet released
 	names   map[stream.Name]struct{}
 	gap     bool
 }

@@ -9,7 +9,7 @@ import (
 	"ursula/core/stream"
 )
 
-// Read returns a page and renews a sliding TTL.
+// Read returns a page of the stream. If the stream has a TTL, Read renews it.
 func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest) (*store.Page, error) {
 	if err := s.before("read", name); err != nil {
 		return nil, err

@@ -20,5 +20,6 @@
 //     transfer encodings or 1xx responses;
 //   - reading a body fails if it arrives too slowly (package pace).
 //
-// The package knows nothing about streams, with one exception: it recognises a live read by its query parameter.
+// The package knows nothing about streams, with one exception: it recognises a live read by its query parameter, in
+// order to leave that request to net/http.
 package lean

@@ -21,7 +21,7 @@ type request struct {
 	header   http.Header
 	url      url.URL
 	target   target
-	fields   []field // those of this request, followed by leftovers from earlier requests with more fields
+	fields   []field // parsed header lines of this request, then any further lines of earlier, longer requests
 }
 
 // start initializes r for a new connection. All requests on the connection get the given context and remote address.
@@ -197,7 +197,7 @@ func (b *body) Interrupt() {
 // Client implements pace.Interrupter.
 func (b *body) Client() string { return b.input.conn.Client() }
 
-// isBroken reports whether the rest of the body, and so the next request, cannot be read.
+// isBroken reports whether a read failed before the body's end. The connection's next request cannot be read then.
 func (b *body) isBroken() bool { return b.left > 0 && b.err != nil }
 
 // Close makes later reads fail. The server discards the unread part of the body after it has sent the response.

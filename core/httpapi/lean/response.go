@@ -108,7 +108,7 @@ func (w *response) FlushError() error {
 }
 
 // SetReadDeadline always returns http.ErrNotSupported, because package pace decides the deadlines of request bodies.
-// The method exists to save an allocation: without it, http.ResponseController would build its own error.
+// The method exists to save an allocation: without it, http.ResponseController would allocate an error for each call.
 func (w *response) SetReadDeadline(time.Time) error { return http.ErrNotSupported }
 
 // SetWriteDeadline sets a deadline for later writes. Independently of this deadline, a write also fails if the client

@@ -74,8 +74,8 @@ func New(l *conns.Listener, options Options) *Server {
 }
 
 // Fallback returns the listener through which net/http receives connections; pass it to http.Server.Serve. Its Accept
-// returns the connections that leave the fast path, positioned at the beginning of a request. After this listener is
-// closed, connections that would leave the fast path are closed instead.
+// returns each connection with a request that this server does not serve itself, positioned at the beginning of that
+// request. After this listener is closed, the server closes such connections instead.
 func (s *Server) Fallback() net.Listener { return s.fallback }
 
 // Serve accepts connections until Shutdown or Close, and returns
@@ -216,7 +216,7 @@ func (h *replayed) WriteTo(w io.Writer) (int64, error) {
 	return int64(n) + more, err
 }
 
-// fallback is a listener through which the fast path passes connections to net/http.
+// fallback is a listener through which a Server passes connections to net/http.
 type fallback struct {
 	addr   net.Addr
 	conns  chan net.Conn

@@ -1,8 +1,8 @@
 // Package pace limits how slowly a client may send a request body and read a response.
 //
 // Each kilobyte of a request body must arrive within 30 seconds, and the whole body within ten minutes. So a short body
-// may arrive slowly, over a bad link or from a program that generates it gradually. A long one must exceed that minimum
-// rate to finish in ten minutes. Reading a body that is too slow fails with os.ErrDeadlineExceeded.
+// may arrive slowly, over a bad link or from a program that generates it gradually. A long one needs more than a
+// kilobyte every 30 seconds to finish in time. Reading a body that is too slow fails with os.ErrDeadlineExceeded.
 //
 // Pacer.Handler enforces this for any http.Handler. It also limits the time spent discarding a body that the handler
 // did not read. Servers that do not use net/http enforce the limits with a Deadline. A Pacer also limits how many
@@ -106,7 +106,7 @@ type Deadline struct {
 	limits Limits
 	final  time.Time // for the whole body
 	next   time.Time
-	needed int // bytes that must arrive before d.next
+	needed int // bytes that must still arrive before the deadline next can be extended
 }
 
 // Begin returns the Deadline for a request body that the server starts to wait for at the time now.

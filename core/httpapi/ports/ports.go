@@ -29,9 +29,9 @@ const (
 	readHeaderTimeout = 10 * time.Second
 	idleTimeout       = lean.DefaultIdleTimeout
 
-	// keepUsed is how long after a response a connection is safe from being closed to make room for a new one, which a
-	// port at its connection limit does to idle connections. The client may be about to reuse the connection, and many
-	// clients do not retry a request that fails because the connection has just been closed.
+	// keepUsed is how long after a response an idle connection is protected. A port at its connection limit closes idle
+	// connections to make room for new ones, but not during this time. The client may be about to reuse the connection,
+	// and many clients do not retry a request that fails because the connection has just been closed.
 	keepUsed = 250 * time.Millisecond
 
 	// adminConnections is the connection limit of the admin port. The port for health checks has the same limit.

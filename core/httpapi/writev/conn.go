@@ -41,7 +41,7 @@ type Conn struct {
 	buffering bool
 	piece     []byte // the slice that Send is passing to net/http; it does not change until Send returns
 	buffered  net.Buffers
-	partial   bool // the client may have only part of an SSE event or the like (see WriteWhole)
+	partial   bool // the client may have received only part of a unit, such as an SSE event (see WriteWhole)
 }
 
 // New returns a Conn that writes to c.

@@ -3,9 +3,9 @@
 //
 // Three events start a failover election:
 //   - A member's process has exited (Ended). This needs no further check.
-//   - A member is silent (Suspect), as reported by the failure detector, or by the first group whose heartbeat timer
-//     expired. Other members must confirm the silence first, because this node may be the one that was paused or
-//     partitioned, and must not depose a leader that all others follow.
+//   - A member is silent. Either the failure detector reports that (Suspect), or a local replica has not heard from that
+//     member, its leader, for the election timeout (Silent). Other members must confirm the silence first, because this
+//     node may be the one that was paused or partitioned, and must not depose a leader that all others follow.
 //   - This node has started, and knows no leader of some groups. Here too, other members must first confirm that they
 //     do not hear from a leader.
 //

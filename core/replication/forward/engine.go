@@ -167,8 +167,8 @@ type sender struct {
 }
 
 // Leave registers the callback left, which reports whether the node has stopped using this sender for the group. That
-// happens, for example, when the node drops its replica and switches to a Remote. The sender is then obsolete, and
-// requests that are still waiting in it fail with group.ErrShutdown. Call Leave before the first request.
+// happens, for example, when the node drops its replica and switches to a Remote. Requests that are waiting for a retry
+// in this sender then fail with group.ErrShutdown. Call Leave before the first request.
 func (s *sender) Leave(left func() bool) { s.left = left }
 
 // checkRoute returns errLeft if the node no longer uses this sender for the group, for example because it has dropped
@@ -224,9 +224,9 @@ func callError(err error) error {
 	return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, err)
 }
 
-// callWatch detects slow read-index calls. Resetting a timer for each call would be costly, so one timer keeps running
-// across calls. Whenever it fires, onTimer checks how long the current call has taken. All fields are guarded by
-// requestQueue.mu.
+// callWatch detects slow read-index calls. It is part of a requestQueue, which has one call in flight at a time, and
+// whose mutex guards all fields. Resetting a timer for each call would be costly, so one timer keeps running across
+// calls. Whenever it fires, onTimer checks how long the current call has taken.
 type callWatch struct {
 	current     *batch    // the call in flight, or nil
 	began       time.Time // when the call in flight was sent
@@ -278,8 +278,8 @@ func (b *requestQueue) stopTimer() {
 }
 
 // onTimer checks how long the call in flight has taken.
-//   - After hedgeDelay, it marks the call's batch as late, which wakes the reads that wait for it. It marks the next
-//     batch as late too, because that one cannot be sent until this call ends.
+//   - After hedgeDelay, it marks the batch of requests in that call as late, which wakes the reads that wait for the
+//     batch. It marks the next batch as late too, because that one cannot be sent until this call ends.
 //   - After callTimeout, it cancels the call.
 func (b *requestQueue) onTimer() {
 	b.mu.Lock()

@@ -108,7 +108,7 @@ type planQueue struct {
 	mu     sync.Mutex
 	next   *planBatch // the batch that accepts new queries; nil while none waits
 	active *planBatch // the batch being gathered or in flight, which later batches wait for; may be nil
-	last   *planBatch // the batch sent last, whose responses join may reuse; they keep about planBytes in memory
+	last   *planBatch // the batch sent last, kept so that the join method can reuse its responses (about planBytes)
 }
 
 // planBatch is a set of queries that are sent in one call.

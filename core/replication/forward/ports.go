@@ -37,8 +37,8 @@ type Local interface {
 	// Hears reports whether this node is the leader, or has heard from the leader within the given duration.
 	Hears(within time.Duration) bool
 	// TryReadIndex is the non-blocking form of ReadIndex. It succeeds only if this node is the leader and need not ask
-	// any other node to confirm that. No confirmation is needed if this node and voter, the follower that sent the
-	// request, already make up a majority.
+	// other nodes to confirm its leadership. It need not ask if it forms a majority together with voter, the follower
+	// that sent the request.
 	TryReadIndex(voter string, term uint64) (p group.Position, ok bool)
 	// ReadIndex serves a follower's read-index request. The parameters voter and term are the follower's id and its
 	// current term. The returned position covers everything committed before the follower sent the request. ReadIndex

@@ -41,9 +41,9 @@ type Query struct {
 	// If Touched is set, the response includes the time of the stream's last write or TTL renewal (Info.Touched). The
 	// field has an effect only if Max and ID are 0. A node that runs release 0.3 ignores it.
 	Touched bool
-	// Since lets readers that were woken by the same change share one response. If this node has already sent an
-	// identical query after the time Since, this query may reuse that query's response (see store.ReadRequest). The
-	// zero value disables the reuse. Since is not sent to the other node.
+	// Since lets readers that were woken by the same change share one response. If the asking node has already sent an
+	// identical query after the time Since, it may reuse the response to that one (see store.ReadRequest). The zero
+	// value disables the reuse. Since is not sent to the answering node.
 	Since time.Time
 }
 
@@ -62,7 +62,7 @@ type List struct {
 	Group    uint32      `json:"group"`
 	Prefix   string      `json:"prefix"`          // prefix of the stream names or metadata keys
 	First    stream.Name `json:"first"`           // the smallest name to list, for pagination
-	Limit    int         `json:"limit,omitempty"` // streams wanted; 0 for the maximum. Earlier releases ignore it
+	Limit    int         `json:"limit,omitempty"` // most streams to list; 0 for the maximum. Earlier releases ignore it
 	Metadata bool        `json:"metadata,omitempty"`
 	Home     string      `json:"home,omitempty"`   // hashed to find the group of the metadata entries; see slot.Home
 	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
@@ -151,8 +151,8 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 // requests is full (see planBytes).
 const listBytes = 64 << 10
 
-// List answers rpc.List, which carries one or more list requests. The requests run concurrently. As in Plan, a slow one
-// delays the others by sharedCallTimeout at most.
+// List answers rpc.List, which carries one or more list requests. The requests run concurrently, and share one
+// response. As in Server.Plan, a slow request delays the answers to the others by sharedCallTimeout at most.
 func (s *Server) List(ctx context.Context, payload []byte) ([]byte, error) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > maxQueries {

@@ -167,8 +167,8 @@ var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
 // wait returns the response to the request. It returns an error instead if leaderReplaced is closed or ctx ends first.
 //
-// wait starts to watch for these two events only once the response is late (see hedgeDelay). Until then it blocks on a
-// single channel, because a select would cost more than everything else that wait does.
+// wait notices these two events only once the response is late, that is, after hedgeDelay. Until then it blocks on
+// p.doneOrLate alone, because a select on several channels would cost more than everything else that wait does.
 func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a response, err error) {
 	<-p.doneOrLate
 	select {
@@ -207,7 +207,7 @@ func (p pending) read() response {
 	return decodeResponse(p.answer[p.index*responseBytes:])
 }
 
-// Verify confirms that this node still leads the group id in the given term. others lists the voters that it may ask,
+// Verify confirms that this node still leads the given group in the given term. others lists the voters it may ask,
 // and need is the number of confirmations required. A voter confirms by responding that it knows of no later term. Only
 // requests that are sent after Verify was called can yield a confirmation.
 //

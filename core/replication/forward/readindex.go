@@ -146,7 +146,7 @@ func decodeRequest(b []byte) request {
 // response is a node's reply to a read-index request. The zero value confirms nothing.
 type response struct {
 	agrees bool // the node knows of no later term than the request's
-	leads  bool // the node is the leader; the position in "at" covers all commits before the request
+	leads  bool // the node is the leader, and the field at is the read index: it covers all commits before the request
 	at     group.Position
 	clock  int64 // Unix milliseconds
 }
@@ -301,7 +301,7 @@ func (b *requestQueue) finish(c *batch) {
 		close(c.doneOrLate)
 	}
 	if b.slow {
-		b.stopTimer() // the timer is set to fire at callTimeout, but for the next call it must fire at hedgeDelay
+		b.stopTimer() // a slow call leaves the timer set for callTimeout, but the next call needs it at hedgeDelay
 	}
 }
 

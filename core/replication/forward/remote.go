@@ -60,15 +60,16 @@ func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (s
 	})
 }
 
-// Plan sends a query to the group's leader, and returns the resulting read plan. If q.ID is 0, the query is about the
-// stream's current incarnation, and the response is linearizable. A nonzero q.ID names the incarnation that an earlier
-// read has already found. The query only continues that read, so the response need not be linearizable.
+// Plan sends a query to the group's leader, and returns the resulting read plan.
+//   - If q.ID is 0, the query is about the stream's current incarnation, and the response is linearizable.
+//   - Otherwise q.ID names an incarnation that an earlier read has found. Such a query only continues that read, so its
+//     response need not be linearizable.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
 		query, call := r.tracedQuery(ctx, leader, query)
 		answer, err := r.plans.ask(ctx, leader, query, q.size(), since)
-		since = time.Time{} // a retry must not reuse the failed response
+		since = time.Time{} // a retry needs a new call: it must not reuse the response that has just failed
 		endSpan(call, err)
 		if answer, err = answerBody(leader, answer, err); err != nil {
 			return stream.Plan{}, err

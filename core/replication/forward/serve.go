@@ -51,7 +51,8 @@ func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error
 	return s.node.ProposeHere(ctx, p.group, &p.command)
 }
 
-// Drive answers rpc.Drive. The payload is a command that identifies the fork.
+// Drive answers rpc.Drive, which asks this node to finish creating a pending fork. The payload is a command that
+// identifies the fork.
 func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil || p.command.Fork == nil {
@@ -177,7 +178,8 @@ func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
 	return true
 }
 
-// Reply receives the response to a call. Each method is called once, and must not block.
+// Reply receives the response to a call. Answer is called first, with the response, and then Send. Each is called once,
+// and must not block.
 type Reply interface {
 	Answer(answer []byte)
 	// Send transmits the response, together with other responses that are ready.

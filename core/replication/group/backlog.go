@@ -64,7 +64,7 @@ func (b *Backlog) add(index uint64, at int64) {
 	defer b.mu.Unlock()
 	b.applied = index
 	if index <= b.known.Index {
-		return // already checkpointed, or the engine has no log
+		return // already checkpointed, or index is 0 because the engine has no log
 	}
 	if n := len(b.changes); n > 0 && b.changes[n-1].last > b.cutIndex && at-b.changes[n-1].began < periodMillis {
 		b.changes[n-1].last = index

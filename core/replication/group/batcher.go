@@ -21,7 +21,7 @@ const (
 	maxQueuedBytes    = 64 << 20
 
 	// Once the queue holds maxQueuedBytes, it rejects commands with more than smallCommand bytes of data. It still
-	// accepts smaller ones, up to maxQueuedCommands, so that large commands cannot crowd them out.
+	// accepts smaller ones until it holds maxQueuedCommands, so that large commands cannot crowd out small ones.
 	smallCommand = 4 << 10
 )
 

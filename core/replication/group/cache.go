@@ -184,7 +184,7 @@ func (r *Replica) Fetch(name stream.Name) error {
 func (r *Replica) Due(now, grace int64, limit int) (due []stream.Name, next int64) {
 	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchDue(now, grace, limit) })
 	if f.Read() != nil {
-		f = nil // skip the streams in the index; the caller runs again once the index is repaired
+		f = nil // skip the streams in the index; Due is called again once the index is repaired
 	}
 	r.Maintain(func(m *stream.Machine) {
 		admitted := m.Admit(f)

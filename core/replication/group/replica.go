@@ -27,7 +27,7 @@ type Observer interface {
 // goroutines may read.
 type Replica struct {
 	observer     Observer
-	initialSlots slot.Share // the slots that the group owns, unless the replicated state records its slots
+	initialSlots slot.Share // the slots that the group owns, until a split records them in the replicated state
 
 	mu         sync.RWMutex
 	machine    *stream.Machine
@@ -36,10 +36,10 @@ type Replica struct {
 	size       cachedSize
 	backlog    Backlog
 	cacheShare cacheShare
-	streams    atomic.Int64                 // copy of the machine's count, readable without the lock
-	expired    atomic.Int64                 // likewise
-	half       atomic.Pointer[stream.Child] // likewise
-	level      atomic.Int64                 // likewise
+	streams    atomic.Int64                 // copy of machine.Streams(), readable without the lock
+	expired    atomic.Int64                 // likewise, of machine.Expired()
+	half       atomic.Pointer[stream.Child] // likewise, of machine.Child()
+	level      atomic.Int64                 // likewise, of machine.Level()
 
 	// events is a buffer that ApplyEntry reuses for every log entry.
 	events []stream.Event

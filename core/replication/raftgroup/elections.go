@@ -173,7 +173,7 @@ func (l termLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Lo
 // StoreLogs implements raft.LogStore. It fails while Raft's current term is not stored.
 //
 // The exception is a call whose first entry has sentinelIndex. Such a call comes from rpcInjector.logEnd, and writes
-// nothing. It only corrects the last index that Raft has cached, which must also be possible on a full disk.
+// nothing. It only corrects the last log index that Raft has cached (see tailLog), which must work even on a full disk.
 func (l termLog) StoreLogs(entries []*raft.Log) error {
 	if err := l.votes.requireTerm(); err != nil && entries[0].Index != sentinelIndex {
 		return err

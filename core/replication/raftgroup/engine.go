@@ -59,12 +59,12 @@ type Engine struct {
 	//   - A transfer does not start while an entry is in flight. That would leave the entry's outcome unknown.
 	proposalSlot   chan struct{}
 	lastChild      *stream.Child // the last value passed to Options.Split; used only by the goroutine that applies entries
-	stored         atomic.Bool   // the replica no longer needs its parent group's state to restart; see Stored
+	stored         atomic.Bool   // the replica can restart without the state of a split's parent; see Stored
 	snapshotTables snapshotTables
 	repairPause    repairPause
-	repaired       atomic.Bool // the index was repaired since the last Save
-	dropping       atomic.Bool // committed entries are dropped until a repair succeeds
-	// snapshotting is a semaphore that serializes requested snapshots.
+	repaired       atomic.Bool // the stream index was repaired since the last Save
+	dropping       atomic.Bool // committed entries are skipped until the stream index is repaired
+	// snapshotting is a semaphore of size one that serializes calls of Engine.snapshot.
 	snapshotting chan struct{}
 	started      chan struct{} // closed once raft is set
 	// closing is canceled when Close begins.
@@ -105,10 +105,9 @@ func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
 
 // reserve reserves journal space for a command, and fails if the disk is full.
 //
-// Commands that help to free space need no reservation, so they still work on a full disk. They use a limited amount of
-// space that the journal sets aside for them. Clients must not be able to use that space up. So any command that
-// clients can trigger as often as they like needs a reservation. Even a read can trigger one: stream.OpTouch, which
-// renews a TTL.
+// Commands that help to free space need no reservation, so they still work on a full disk. They use a small emergency
+// space that the journal sets aside. Clients must not be able to use that space up, so any command that they can
+// trigger without limit does need a reservation. That includes stream.OpTouch, which a read triggers to renew a TTL.
 func (e *Engine) reserve(c *stream.Command) error {
 	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
 		return nil

@@ -116,9 +116,9 @@ func (e *Engine) loadChildState() (*decoder, error) {
 //   - This node has a snapshot of the group.
 //   - This node has dropped an earlier replica of the group.
 //
-// The last case occurs if the parent group calls Options.Split again after a restart, although this node has since been
-// removed from the child group. The initial state still lists this node as a voter. If several former voters started
-// from that state, they could form a majority of the old configuration, and elect a second leader. So the node must not
+// The last case occurs if this node was removed from the child group, and then restarts, and its replica of the parent
+// calls Options.Split again. The initial state still lists this node as a voter. If several former voters started from
+// that state, they could form a majority of the old configuration, and elect a second leader. So the node must not
 // recreate its replica.
 func (o *Options) childStateOutdated() (bool, error) {
 	if o.Half == nil {

@@ -129,8 +129,8 @@ func (l *leadership) term() uint64 {
 }
 
 // wait returns nil once this node may serve as the leader. While the group has no leader, wait blocks until one is
-// elected. The otherLeader function tells whether another node leads. As soon as it returns a node's id, wait returns
-// group.ErrNoLeader.
+// elected. If another node leads, which otherLeader reports by returning that node's id, wait returns group.ErrNoLeader
+// at once.
 func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
 	for {
 		l.mu.Lock()
@@ -193,8 +193,8 @@ func (e *Engine) tryFirst(term uint64) error {
 	start := Start{Term: term, Applied: e.Applied(), Index: e.raft.LastIndex() + 1}
 	var c *stream.Command
 	e.replica.View(func(m *stream.Machine) { c = e.options.FirstCommand(m, start) })
-	// If c was built from a state that lacks committed entries, every replica would record a lineage in which the
-	// previous leadership's span of the log ends too early.
+	// c records in the group's lineage where the previous leadership's span of the log ends. If c was built from a
+	// state that lacks committed entries, every replica would record too early an end.
 	if !e.isCurrentIn(term) {
 		return group.ErrNoLeader
 	}

@@ -94,7 +94,7 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 // from the log. The estimate is 0 while the group's feature version does not allow local snapshots, because a new
 // snapshot could then not refer to the tables either.
 //
-// In two cases, Unsaved returns math.MaxInt, so that the caller takes a snapshot:
+// Provided that the current state is intact, Unsaved returns math.MaxInt in two cases, to force a snapshot:
 //   - The index was repaired since the last Save.
 //   - The snapshot on disk refers to a damaged table that the current state no longer uses.
 func (e *Engine) Unsaved() (rows int) {
@@ -121,8 +121,8 @@ func (e *Engine) Replaced() (bytes int64) {
 	replaced := slices.Clone(e.snapshotTables.newest)
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
-		// A new snapshot frees nothing while the state of a split's child keeps the tables, and fails if the index is
-		// damaged.
+		// Save would free nothing in two cases. During an unfinished split, the child's initial state keeps the tables.
+		// With a damaged index, the snapshot would fail.
 		if m.Child() != nil || m.Err() != nil {
 			replaced = nil
 		}

@@ -154,7 +154,7 @@ func (e *Engine) recordLeaderLogEnd(index uint64) {
 	if err = errors.Join(err, failed, unstored, unknown); err == nil {
 		at := e.releasedEnd().max(End{term, index})
 		err = setReleased(e.options.Stable, at)
-		e.released.Store(&at) // after the write, because a position that LogEnd reports must survive a restart
+		e.released.Store(&at) // only after setReleased: LogEnd may report e.released, so it must survive a restart
 	}
 	if err != nil {
 		e.options.OnFatal(fmt.Errorf("group %d: an empty replica cannot note where its leader's log ends: %w", e.options.Group, err))

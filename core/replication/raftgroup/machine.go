@@ -121,7 +121,8 @@ func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.dropped != 0 {
 		return nil, errDropped
 	}
-	if m.seen < m.ahead { // Raft would give the snapshot too low an index, so a restore would apply entries twice
+	if m.seen < m.ahead {
+		// Raft would label the snapshot with a lower index than its state has, so a restore would apply entries twice.
 		return nil, errors.New("the state is ahead of the log after a repair")
 	}
 	return m.engine.freeze(), nil

@@ -62,7 +62,7 @@ func (e *Engine) servers() (voters, learners []string) {
 // AddLearner adds a non-voting member, and returns once the change is committed. Only the leader can change the
 // membership, one change at a time.
 func (e *Engine) AddLearner(ctx context.Context, id string) error {
-	e.alone.Store(false) // must be cleared before Raft has another member
+	e.alone.Store(false) // alone must never be true while the group has another member
 	return e.change(ctx, func() raft.IndexFuture {
 		return e.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
 	})
@@ -94,7 +94,7 @@ func (e *Engine) Transfer(ctx context.Context, id string) error {
 		return group.ErrNoLeader
 	}
 	buggify.Delay("raftgroup: between the checks of a transfer and its start")
-	select { // wait for the entry in flight: a transfer would leave its outcome unknown
+	select { // wait for the log entry being proposed, if any: a transfer would leave that entry's outcome unknown
 	case e.proposalSlot <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -293,7 +293,8 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 //   - A majority confirms, after the call began, that this node is the leader.
 //   - The committed configuration does not include the given node.
 //
-// MayRelease also returns the term and index of the last committed entry. The given node passes them to Release.
+// MayRelease also returns the term and index of the last committed entry. The given node passes them to Release, which
+// uses them for that node's release position.
 func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) {
 	if err := e.Confirm(ctx); err != nil {
 		return at, err

@@ -68,7 +68,8 @@ type Options struct {
 	Verify Verify
 	// BatchBytes limits the size of an entry with several commands. 0 selects the batcher's default.
 	BatchBytes int
-	// TrailingLogs is the number of entries kept after a snapshot, for followers that lag slightly.
+	// TrailingLogs is how many of the newest entries stay in the log when a Raft snapshot is taken, for followers that
+	// lag slightly.
 	TrailingLogs uint64
 	// Clock returns the time in Unix milliseconds. If a command had to wait for an election, its timestamp is stale,
 	// and the engine sets it again from Clock. Optional.
@@ -210,7 +211,8 @@ const heartbeatPerGroup = 10 * time.Millisecond
 //
 // More groups get longer timers. Raft sends 5 to 10 heartbeats per Timers.Heartbeat to each follower of each group, so
 // with fixed timers, the cost of idle groups would grow with their number. Long timers rarely delay anything:
-// core/replication/election replaces a failed leader before they fire, and Advance tells followers of commits at once.
+// core/replication/election replaces a failed leader before they fire, and followers learn of commits at once, through
+// Engine.Advance.
 //
 // Pass the initial number of groups, even if splits have added more since. All nodes must use the same timers, no
 // matter when they started: a follower with short timers would time out between the heartbeats of a leader with long

@@ -73,7 +73,7 @@ func (t *checkedTransport) check(request *raft.AppendEntriesRequest) error {
 		return errCompacted
 	}
 	// Entries in this node's log are overwritten only by the leader of a later term, and this node adopts that term
-	// before it accepts the new entries. So if its term is still the request's term, no entry was overwritten.
+	// before it accepts the new entries. So if this node is still in the request's term, no entry was overwritten.
 	if r := t.sender.Load(); r != nil && r.CurrentTerm() != request.Term {
 		return errDeposed
 	}

@@ -76,8 +76,8 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 	return p, e.leadsIn(p.Term)
 }
 
-// LogEnd returns this node's current term and the index of its last log entry. If the node's release position is later
-// than that, LogEnd returns the release position instead.
+// LogEnd returns this node's current term and the index of its last log entry. If the node has dropped a replica of
+// the group, and the position that it recorded then (the release position) is later, LogEnd returns that instead.
 //
 // Callers use the result to detect a disk rollback, which shows as a log that got shorter within one term. Raft itself
 // shortens a log only after the term has risen, when a new leader truncates it. So LogEnd reads the index first and the
@@ -108,7 +108,7 @@ func (e *Engine) Applied() uint64 { return e.progress.get() }
 //   - begun is the last entry that this node has begun to apply. The observer may have received the events of entries
 //     in (applied, begun], but none of later entries.
 func (e *Engine) Published() (restored, begun, applied uint64) {
-	applied = e.progress.get() // read before restored, so that restored is never older than a snapshot that set applied
+	applied = e.progress.get() // read first: if a snapshot set this value, restored then includes that snapshot too
 	return e.progress.restored.Load(), e.progress.begun.Load(), applied
 }
 
@@ -205,8 +205,9 @@ type Verify func(ctx context.Context, term uint64, others []string, need int) er
 
 // Confirm implements group.Engine.
 //
-// If this node is the only voter and has applied its barrier, there is nothing to check. No other leader can exist, and
-// the state is current, because this node applies entries before it acknowledges them.
+// Confirm first waits until this node leads and has applied its barrier (the first entry of its leadership). If this
+// node is the only voter, there is nothing more to check. No other leader can exist, and the state is current, because
+// this node applies entries before it acknowledges them.
 //
 // With several voters, Confirm takes two steps:
 //  1. A majority of the voters must confirm, after the call began, that they know of no later term than this node's.
@@ -227,7 +228,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	if err := e.confirm(ctx, p.Term, others, need); err != nil || e.Applied() >= p.ReadIndex {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.options.Timers.Lease) // a repair may stall the state machine
+	ctx, cancel := context.WithTimeout(ctx, e.options.Timers.Lease) // an index repair may stall the state machine
 	defer cancel()
 	return e.WaitApplied(ctx, p.ReadIndex)
 }

@@ -29,9 +29,10 @@ func (e End) max(o End) End {
 // releasedKey is the key of the release position in Raft's stable store, next to Raft's own keys.
 const releasedKey = "Released"
 
-// Release durably records that the node is dropping this replica, by storing a release position. That is the argument,
-// which comes from the leader's MayRelease, or the replica's last entry if that is later. A replica of the group that
-// the node opens afterwards on this stable store does not vote for a candidate whose log ends before that position.
+// Release durably records that the node is dropping this replica, by storing a release position. The position is the
+// later of the replica's last entry and the argument, which comes from the leader's MayRelease. A replica of the group
+// that the node opens afterwards on this stable store does not vote for a candidate whose log ends before that
+// position.
 //
 // After Release, the caller deletes the log and the snapshots. It must keep the stable store, including Raft's term and
 // vote.
@@ -141,8 +142,8 @@ func (e *Engine) Ready() error {
 // store at startup.
 //
 // When a leader first contacts an empty replica, the end of that leader's log also becomes the release position (see
-// recordLeaderLogEnd). The replica may be empty because a lost disk took entries that this node had acknowledged. So
-// the node must not vote for a candidate whose log ends before that leader's did.
+// recordLeaderLogEnd). The replica may be empty because this node lost a disk with entries that it had acknowledged. So
+// the node must not vote for a candidate whose log ends before the point that the leader's log had reached then.
 func (e *Engine) releasedEnd() (at End) {
 	if p := e.released.Load(); p != nil {
 		at = *p

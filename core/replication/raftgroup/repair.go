@@ -46,7 +46,7 @@ var errRepairing = errors.New("the replica is repairing its index")
 
 // repairPause cancels requests for a Raft snapshot while the stream index is being repaired. A repair blocks the state
 // machine, so Engine.snapshot would block until the repair ends. That would also delay the snapshots of other groups,
-// because the blocked goroutine requests those as well.
+// because the goroutine that calls Engine.snapshot serves those groups too.
 type repairPause struct {
 	mu     sync.Mutex
 	on     bool

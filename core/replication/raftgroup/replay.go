@@ -122,7 +122,8 @@ func (r *Replayed) replayLog(share slot.Share, logs raft.LogStore) (*Replayed, e
 // replayBase returns the state from which the replay starts. That is the newest snapshot if there is one, otherwise the
 // initial state in child, and otherwise an empty state.
 //
-// The second result is the argument for stream.NewSalvage: child if the replay starts from child, and nil otherwise.
+// The second result is child if the replay starts from child, and nil otherwise. The caller passes it to
+// stream.NewSalvage.
 func replayBase(
 	group uint32, child *stream.Child, snapshots raft.SnapshotStore, index *stream.Index,
 ) (r *Replayed, _ *stream.Child, err error) {

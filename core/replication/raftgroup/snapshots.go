@@ -131,9 +131,9 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 	w.sender = r
 }
 
-// renew is called when Raft opens the snapshot id, usually to send it. If the leader has sent that snapshot more times
-// than there are followers, some follower seems unable to use it, and renew takes a new snapshot. The send that is in
-// progress still uses the old one.
+// renew takes a new snapshot if some follower seems unable to use the snapshot id. The sign of that is that the leader
+// has sent the snapshot more times than it has followers. renew is called whenever Raft opens a snapshot, usually to
+// send it. That send still uses the old snapshot.
 //
 // A follower gets stuck like this:
 //  1. It already has a later snapshot, from a former leader. So it does not install this leader's snapshot.
@@ -210,8 +210,9 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 }
 
 // holds reports whether a snapshot from the leader is redundant, because this replica already has all of its entries
-// (see heldError). index and term identify the snapshot's last entry. The replica may have the entries in its log, or
-// in its own snapshot, newest[0]. holds runs on Raft's main loop, so no entry is appended concurrently.
+// (see heldError). index and term identify the last entry of the leader's snapshot. The replica may have the entries in
+// its log, or in the snapshot that it has already stored, newest[0]. holds runs on Raft's main loop, so no entry is
+// appended concurrently.
 func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) bool {
 	var entry raft.Log
 	if w.tail.GetLog(index, &entry) == nil {

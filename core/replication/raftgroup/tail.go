@@ -69,8 +69,8 @@ func (l *tailLog) LastIndex() (uint64, error) {
 // snapshot. That entry is usually a placeholder with only an index and a term (see snapshotEntry).
 //
 // A follower needs that entry when a leader sends the entries that directly follow the snapshot. The request names it
-// as the previous entry, and Raft compares the entry's term in the request with the local one. Raft takes the
-// local one from the snapshot only while the log has no later entry, and otherwise calls GetLog. If GetLog failed
+// as the previous entry, and Raft compares the entry's term in the request with its locally stored term. Raft takes the
+// stored term from the snapshot only while the log has no later entry, and otherwise calls GetLog. If GetLog failed
 // then, Raft would reject the request on every retry.
 func (l *tailLog) GetLog(index uint64, entry *raft.Log) error {
 	err := raft.ErrLogNotFound
@@ -241,9 +241,11 @@ var (
 	errStaleCorrection = errors.New("the log does not end there any more")
 )
 
-// correct starts a goroutine that corrects the last index and term that Raft has cached, by injecting an RPC with the
-// real end of the log. The goroutine retries until Raft accepts the correction, or a successful append makes it
-// unnecessary. A correction writes nothing, so it also works on a full disk.
+// correct starts a goroutine that corrects the last index and term that Raft has cached. It does so by handing the local
+// Raft a made-up AppendEntries request with the real end of the log (see applyCorrection).
+//
+// The goroutine retries until Raft accepts the correction, or a successful append makes it unnecessary. A correction
+// writes nothing, so it also works on a full disk.
 func (e *Engine) correct() {
 	if e.injector.transport != nil {
 		e.tail.startCorrection(func() { e.done.Go(e.keepCorrecting) })

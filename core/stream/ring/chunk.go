@@ -22,8 +22,8 @@ func (c *chunk) end() uint64 { return c.start + uint64(len(c.data)) }
 func (c *chunk) size() int { return cap(c.data) + 4*cap(c.ends) }
 
 // sparse reports whether more than an eighth of the chunk's capacity is unused, which makes it worth copying to a
-// smaller chunk. from is the stream position of the buffer's first byte. The chunk's bytes before it were dropped, and
-// count as unused.
+// smaller chunk. from is the stream position of the first byte that the ring still holds. The chunk's bytes before
+// that position were dropped, and count as unused.
 func (c *chunk) sparse(from uint64) bool {
 	used := int(c.end() - max(from, c.start))
 	return cap(c.data)-used > cap(c.data)/8

@@ -5,7 +5,7 @@
 // Start never decreases.
 //
 // The package knows nothing of durability. A Buffer is not safe for concurrent use, but the byte slices that it returns
-// are.
+// may be read concurrently.
 package ring
 
 // MaxChunk is the largest capacity, in bytes, that a chunk grows to by
@@ -104,7 +104,7 @@ func (b *Buffer) Shrunk() Buffer {
 		if !c.sparse(b.start) {
 			continue
 		}
-		if shrunk.size == b.size { // first sparse chunk: copy the list before changing it
+		if shrunk.size == b.size { // first chunk to replace: shrunk still shares b's chunk list, so copy the list
 			shrunk = b.Clone()
 		}
 		shrunk.chunks[i] = c.copyFrom(b.start)

@@ -64,8 +64,9 @@ func (b *budget) spent(now time.Time) float64 {
 	return 1 - b.rate.TokensAt(now)/float64(b.rate.Burst())
 }
 
-// entry is a charge: what one request uses of one budget. When the request ends, release gives back its concurrency
-// slot and its followed streams. If the request is refused, entries.refund also gives back its rate limiter token.
+// entry records one charge: what one request uses of one budget. When the request ends, release subtracts it from the
+// budget's open requests and followed streams. If the request is refused, entries.refund also gives back its rate
+// limiter token.
 type entry struct {
 	budget   *budget
 	reserved *rate.Reservation // nil without a rate
@@ -148,8 +149,8 @@ func newBudgets() *budgets {
 	return all
 }
 
-// acquire counts a request against the client's limits. The name is that of the requested resource; accounts that are
-// limited to another bucket are skipped.
+// acquire charges a request to each of the client's accounts. name is the requested resource, and begins with its
+// bucket. Accounts whose limit applies to a different bucket are skipped.
 //
 // If any of the limits is reached, acquire charges nothing and returns an *access.Throttled. Otherwise it returns the
 // charges, which the caller must release when the request has ended.

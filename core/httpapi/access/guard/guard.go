@@ -5,7 +5,7 @@
 // credential costs only a hash and two look-ups.
 //
 // Reset must be called after each change to the rules, or to the credentials that the authenticators accept. Reset
-// authorizes the reads in progress again. What each client has used of its limits is kept.
+// authorizes the reads in progress again. It keeps each client's recorded usage of its limits.
 package guard
 
 import (
@@ -175,7 +175,8 @@ func (g *Guard) inPublicBucket(name string) bool {
 }
 
 // isVisibleToAll reports whether the named stream's existence is no secret, because even a client without a credential
-// has some access to it. There is then no reason to hide the stream, so a refused request gets 403 instead of 404.
+// has some access to it. A client with no access to a stream normally gets 404, which hides the stream. For a stream
+// that is visible to all, it gets 403 instead.
 func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool {
 	return g.isPublic(s, access.Read, name) || errors.Is(s.public.grants.Decide(op, name), access.ErrDenied)
 }

@@ -14,9 +14,9 @@ const (
 	// sweepPeriod is the time between two checks of all reads in progress.
 	sweepPeriod = time.Second
 
-	// maxUnverified is for how many sweeps (one per sweepPeriod) a read may continue after a Guard.Reset while its
-	// credential has not been verified again. After that the read is ended, and the client's next request is authorized
-	// from scratch. Without this limit, a slow identity provider would delay every revocation.
+	// maxUnverified limits how long a read may continue after a Guard.Reset until its credential is verified again. It
+	// is a number of sweeps, one per sweepPeriod. After that the read is ended, and the client's next request is
+	// authorized from scratch. Without this limit, a slow identity provider would delay every revocation.
 	maxUnverified = 4
 )
 
@@ -40,8 +40,8 @@ type lease struct {
 	seen       *revision // last revision observed; nil unless leases.notify created the lease. Only sweep uses it
 
 	mu      sync.Mutex
-	revoked func()    // nil after the read has ended
-	called  time.Time // when the callback was last called
+	revoked func()    // the callback that revoke and observe run; nil after the read has ended
+	called  time.Time // when revoke last ran the callback
 }
 
 // verdict is the result of checking whether a credential permits a read. Its generation field is the version of the
@@ -107,9 +107,9 @@ func (ls *leases) add(l *lease) (stop func()) {
 	return func() { ls.remove(l) }
 }
 
-// observe runs the lease's callback if the client's permissions may have changed, which is so if now differs from the
-// last revision that the lease saw. The callback makes a request that follows a list of streams check its permissions
-// again. Call observe only on leases that leases.notify created.
+// observe runs the lease's callback if the given revision differs from l.seen, because the client's permissions may
+// then have changed. The callback makes a request that follows a list of streams check its permissions again. Call
+// observe only on leases that leases.notify created.
 func (l *lease) observe(now revision) {
 	if *l.seen == now {
 		return

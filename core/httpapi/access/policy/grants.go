@@ -46,14 +46,14 @@ type Grants struct {
 	prefix        grant    // set only by a signed URL for a prefix; the prefix may end in the middle of a path segment
 	subscriptions []string // each is a subscription id, or an id prefix followed by "*"
 	administer    bool
-	single        bool // set by a signed URL for one stream; denies ReadAll, even if the name looks like a pattern
+	single        bool // set by a signed URL for one stream; denies ReadAll, even if the stream's name has wildcards
 }
 
 // Decide returns nil if the principal may perform op on the named resource. The arguments are those of
 // access.Policy.Allow.
 //
-// The error depends on whether the principal may know that the stream exists. It may if it has some other permission on
-// the stream, and the error is then access.ErrDenied. Otherwise the error is access.ErrHidden. A refused Create,
+// The error depends on whether the principal may know that the stream exists. A principal with some other permission on
+// the stream may know that, and gets access.ErrDenied. Otherwise the error is access.ErrHidden. A refused Create,
 // ReadAll or Manage always gets ErrDenied, because that refusal reveals nothing about any stream.
 func (g *Grants) Decide(op access.Operation, name string) error {
 	switch op {

@@ -48,7 +48,7 @@ func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err e
 	}
 	var written map[string][]map[string]any
 	if err := Decode(raw, &written); err != nil {
-		return file, nil, cmp.Or(Decode(raw, new(map[string]any)), plainErr) // prefer a syntax error to plainErr
+		return file, nil, cmp.Or(Decode(raw, new(map[string]any)), plainErr) // report a TOML syntax error if there is one
 	}
 	var text []byte
 	numbers, rewritten := Numbers{}, false
@@ -107,7 +107,7 @@ func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed b
 		switch {
 		case !ok:
 			continue
-		case len(items) == 0 || slices.Contains(items, ""): // an empty value sets no condition, so everyone would match
+		case len(items) == 0 || slices.Contains(items, ""): // an empty value counts as unset, so the rule would match everyone
 			return nil, true, fmt.Errorf("%s: the array is empty or has an empty item", key)
 		case table["shared"] == true:
 			return nil, true, fmt.Errorf("%s: a shared limit takes one value, because each item would have a budget of its own", key)

@@ -36,7 +36,7 @@ func Parse(text []byte) (*Rules, error) {
 			return
 		}
 		err = fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err)
-		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) { // a table may expand to many rules
+		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) { // rules from one TOML table repeat its error
 			problems = append(problems, err)
 		}
 	}
@@ -152,7 +152,7 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 			return
 		}
 		text := fmt.Sprintf("[[%s]] %d: ", kind, numbers.Of(kind, i)) + fmt.Sprintf(format, args...)
-		if !slices.Contains(all, text) { // a table may expand to many rules
+		if !slices.Contains(all, text) { // one TOML table may expand to many rules with the same warning
 			all = append(all, text)
 		}
 	}

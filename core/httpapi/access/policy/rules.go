@@ -111,12 +111,12 @@ type Allow struct {
 type Limit struct {
 	Who
 	Public     bool    `toml:"public"`              // selects the requests without a credential, which share a budget
-	Bucket     string  `toml:"bucket"`              // empty: all buckets together; see BucketOf
+	Bucket     string  `toml:"bucket"`              // the bucket to limit; empty: one budget for all buckets; see BucketOf
 	Shared     bool    `toml:"shared"`              // one budget for all matching principals, instead of one for each subject
 	Rate       float64 `toml:"requests-per-second"` // 0: unlimited
 	Burst      int     `toml:"burst"`               // largest burst of requests; default: one second's worth
 	Concurrent int     `toml:"concurrent"`          // requests at a time, live reads included; 0: unlimited
-	Followed   int     `toml:"followed-streams"`    // in multi-stream requests, at a time; a prefix counts as one; 0: unlimited
+	Followed   int     `toml:"followed-streams"`    // streams followed at a time by list or prefix (a prefix counts as one); 0: unlimited
 }
 
 // Only holds the permissions of a signed URL. The URL's holder may do only what these fields allow.

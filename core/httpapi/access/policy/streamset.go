@@ -26,8 +26,8 @@ type streamSet struct {
 // covers reports whether the set contains the named stream. If the name is a pattern with wildcards, covers reports
 // whether the set contains every stream that the pattern matches.
 //
-// The same prefix comparison works for both. The set's own path has no wildcards, so if a pattern begins with that
-// path, every stream that it matches does too. For example, the set "a/**" covers the pattern "a/*/x".
+// One prefix comparison works for names and patterns. The set's path has no wildcards, so if a pattern begins with that
+// path, so does every stream that the pattern matches. For example, the set "a/**" covers the pattern "a/*/x".
 func (p streamSet) covers(name string) bool {
 	path := p.name
 	if below, found := strings.CutPrefix(path, anyBucket); found {

@@ -136,7 +136,7 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 		into *string
 	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"prefix", &p.Prefix}, {"sub", &p.Subject}} {
 		if claim.name == "prefix" && (p.Stream != "" || p.Path != "") {
-			continue // earlier releases ignored "prefix", so a token that also names a stream still grants only that stream
+			continue // a token that names a stream grants only that stream, as in releases that did not know "prefix"
 		}
 		text, ok := all.Text(claim.name)
 		_, isList := all[claim.name].([]any)

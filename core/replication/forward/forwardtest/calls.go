@@ -15,7 +15,7 @@ import (
 )
 
 // Links simulates the network between nodes. Carry is called for each message, and may delay it, or return an error to
-// lose it.
+// drop it.
 type Links interface {
 	Carry(ctx context.Context, from, to string) error
 }
