@@ -243,8 +243,8 @@ func (s Slots) splitting() bool {
 }
 
 // groups returns the current number of groups in the cluster, which splits may have raised above initialCount. Groups
-// are numbered from 0, so that is one more than the highest known group id. The ids come from the slot assignment (s),
-// the local replicas (own) and the members' reports.
+// are numbered from 0. The result is therefore the highest known group id plus one. The ids come from the slot
+// assignment (s), the local replicas (own) and the members' reports.
 //
 // During a split, the slot assignment already lists the child, which may not exist yet. So the child counts only once a
 // local replica or a report shows it.

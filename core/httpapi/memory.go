@@ -178,7 +178,7 @@ const evictionRounds = 4
 // To free memory, await aborts other uploads or downloads. It works in evictionRounds rounds of equal length. Each
 // round first aborts transfers that have stalled. After a fifth of the round, it also aborts transfers of clients that
 // use more memory than the claim's client. That second step is delayed because, in a burst of requests, the transfers
-// that it would abort soon finish by themselves.
+// that it would abort finish by themselves in a moment.
 func (m *memory) await(ctx context.Context, claim *fair.Claim, n int64) bool {
 	for i := 0; i < evictionRounds && ctx.Err() == nil; i++ {
 		m.evictStalled(n)

@@ -29,8 +29,9 @@ type Query struct {
 	// The response has that position in Plan.From.
 	RecordEnd bool
 	// Cold requests a read plan that lists only locations in cold objects, and carries no stream data. The plan ends
-	// before the first unflushed byte. If From is near the tail, the plan ends before the first byte that is in memory,
-	// even a flushed one, because the answering node serves that byte faster than the object store does.
+	// before the first unflushed byte. There is one exception. If From is near the tail, the plan ends earlier: before
+	// the first byte that is in memory, even a flushed one. The answering node serves those few bytes faster than the
+	// object store does.
 	Cold bool
 	// Seek turns the query into a lookup. The query then passes its argument in Max, and gets the result in Plan.From:
 	//   - SeekRecord takes a record number, and returns the byte position of that record.
