@@ -86,7 +86,7 @@ func (p *Peers) open(local objstore.Store) *peerstore.Store {
 	p.own = p.stores.ownCopies(local)
 	p.serve(rpc.ServiceObjects, served)
 	p.serve(rpc.ServiceReads, readOnly{served})
-	return peerstore.New(peerstore.Options{Local: read, Remote: p.client, Peers: p.Holders, Logger: p.log})
+	return peerstore.New(peerstore.Options{Local: read, Distant: p.location.Shared(), Remote: p.client, Peers: p.Holders, Logger: p.log})
 }
 
 func (p *Peers) serve(service rpc.Service, store objstore.Store) {

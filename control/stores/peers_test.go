@@ -37,11 +37,13 @@ func TestADamagedPushIsRefused(t *testing.T) {
 	}
 	damaged := slices.Concat(object.Parts...)
 	damaged[len(damaged)/2] ^= 1
-	if err := (pushed{store}).Put(t.Context(), id.Key(), damaged); err == nil {
-		t.Error("the damaged object was stored")
-	}
-	if err := (pushed{store}).Put(t.Context(), id.Key(), object.Parts...); err != nil {
-		t.Error(err)
+	for _, key := range []string{id.Key(), id.PrivateKey()} {
+		if err := (pushed{store}).Put(t.Context(), key, damaged); err == nil {
+			t.Errorf("the damaged object %s was stored", key)
+		}
+		if err := (pushed{store}).Put(t.Context(), key, object.Parts...); err != nil {
+			t.Error(err)
+		}
 	}
 }
 

@@ -32,13 +32,13 @@ func (unlisted) Delete(context.Context, string) error { return nil }
 // pushed is a shared store as other members see it when they push copies to this one.
 type pushed struct{ objstore.Store }
 
-// Put implements objstore.Store. An object that exists is not written again. A cold object is verified first: the
-// sender has read it back from its own store, and a migration takes any object of the right size for a good copy.
+// Put implements objstore.Store. An object that exists is not written again. A cold object is verified first: a
+// sender of release 0.3 has read it back from its own store, and a migration takes any object of the right size for a good copy.
 func (p pushed) Put(ctx context.Context, key string, parts ...[]byte) error {
 	if _, err := p.Stat(ctx, key); err == nil {
 		return nil
 	}
-	if id, ok := coldobject.ParseKey(key); ok {
+	if id, ok := coldobject.ParseAnyKey(key); ok {
 		if err := coldobject.Verify(ctx, id, bytes.Join(parts, nil)); err != nil {
 			return err
 		}

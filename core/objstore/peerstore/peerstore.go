@@ -42,6 +42,9 @@ const maxBackground = 8
 type Options struct {
 	// Local holds this node's copies.
 	Local objstore.Store
+	// Distant says that Local is reached over a network. Put then sends the peers a copy from memory instead of reading
+	// the object back, because they would store a damaged response as their copy.
+	Distant bool
 	// Remote reaches the peers' local stores.
 	Remote Remote
 	// Peers returns the ids of the other members that are to have an object, nearest first.
@@ -55,6 +58,7 @@ type Options struct {
 // key twice.
 type Store struct {
 	local   objstore.Store
+	distant bool
 	remote  Remote
 	peers   func(key string) []string
 	log     *slog.Logger
@@ -73,7 +77,7 @@ func New(o Options) *Store {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Store{
-		local: o.Local, remote: o.Remote, peers: o.Peers, log: o.Logger,
+		local: o.Local, distant: o.Distant, remote: o.Remote, peers: o.Peers, log: o.Logger,
 		sources:    sources{peers: o.Peers},
 		flights:    flights{byKey: make(map[string]*flight)},
 		background: make(chan struct{}, maxBackground),

@@ -1,10 +1,12 @@
 package peerstore
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,7 +14,7 @@ import (
 )
 
 // Put implements objstore.Store. The object is durable here first, and peers are
-// sent the local copy: the parts are free once Put returns, while slower peers
+// sent a copy: the parts are free once Put returns, while slower peers
 // are still being served. Put returns as soon as a majority of the members has
 // the object, this node being one, and ErrNoMajority as soon as that cannot
 // happen any more. After an error nothing is under way.
@@ -25,22 +27,29 @@ func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 		f.end()
 		return err
 	}
-	if err := b.replicate(ctx, f, int64(objstore.Size(parts))); err != nil {
+	if err := b.replicate(ctx, f, parts); err != nil {
 		return fmt.Errorf("put %s: %w", key, err)
 	}
 	return nil
 }
 
-// replicate pushes the local copy of an object to the peers.
-func (b *Store) replicate(ctx context.Context, f *flight, size int64) error {
+// replicate pushes a copy of an object to the peers. It does not use parts after it returns.
+func (b *Store) replicate(ctx context.Context, f *flight, parts [][]byte) error {
+	peers, size := b.peers(f.key), int64(objstore.Size(parts))
+	open := func(ctx context.Context) io.Reader {
+		return &localReader{ctx: ctx, store: b.local, key: f.key, left: size}
+	}
+	if b.distant && len(peers) > 0 {
+		content := slices.Concat(parts...)
+		open = func(context.Context) io.Reader { return bytes.NewReader(content) }
+	}
 	push := func(ctx context.Context, peer string) error {
-		err := b.remote.Put(ctx, peer, f.key, size, &localReader{ctx: ctx, store: b.local, key: f.key, left: size})
+		err := b.remote.Put(ctx, peer, f.key, size, open(ctx))
 		if err != nil {
 			b.log.Debug("a peer did not take an object", "peer", peer, "key", f.key, "err", err)
 		}
 		return err
 	}
-	peers := b.peers(f.key)
 	r := b.ask(context.WithoutCancel(ctx), peers, push)
 	// With this node, half of the peers (rounded up) are a majority of all.
 	err := r.await(ctx, (len(peers)+1)/2)

@@ -124,3 +124,25 @@ func TestWithoutALocalCopyNothingIsPushed(t *testing.T) {
 		t.Fatalf("holders: %v", got)
 	}
 }
+
+// garbled is a store whose responses are damaged.
+type garbled struct{ objstore.Store }
+
+func (s garbled) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	n, err := s.Store.Get(ctx, key, dst, offset)
+	clear(dst[:n])
+	return n, err
+}
+
+func TestPeersGetNoDamagedResponseOfADistantStore(t *testing.T) {
+	m := newMesh(t, 2)
+	b := peerstore.New(peerstore.Options{Local: garbled{m.nodes["1"].local}, Distant: true, Remote: m, Peers: func(string) []string { return []string{"2"} }})
+	defer b.Close()
+	if err := b.Put(t.Context(), "g/a.x", []byte("con"), []byte("tent")); err != nil {
+		t.Fatal(err)
+	}
+	got := make([]byte, len("content"))
+	if _, err := m.nodes["2"].local.Get(t.Context(), "g/a.x", got, 0); err != nil || string(got) != "content" {
+		t.Errorf("the peer has %q, %v", got, err)
+	}
+}
