@@ -51,17 +51,17 @@ func planFor(t *testing.T, url string) string {
 }
 
 func TestDestructiveCommandsNameTheirTargetAndAsk(t *testing.T) {
-	url, requests := counting(t)
 	for args, object := range map[string]string{
-		"bucket purge docs --server":                                      "bucket docs",
-		"bucket set docs keep_days=1 --server":                            "keep_days=1",
-		"backup delete monday --admin":                                    "backup monday",
-		"cluster remove 2 --admin":                                        "node 2",
-		"cluster replace 2=h:1 --admin":                                   "node 2",
-		"rollout run --timeout 1s --file " + planFor(t, url) + " --admin": "1 at",
+		"bucket purge docs --server":                   "bucket docs",
+		"bucket set docs keep_days=1 --server":         "keep_days=1",
+		"backup delete monday --admin":                 "backup monday",
+		"cluster remove 2 --admin":                     "node 2",
+		"cluster replace 2=h:1 --admin":                "node 2",
+		"rollout run --timeout 1s --file PLAN --admin": "1 at",
 	} {
-		args += " " + url
-		requests.Store(0)
+		// Each command gets its own server, because a request that an earlier one gave up on may arrive late.
+		url, requests := counting(t)
+		args = strings.Replace(args, "PLAN", planFor(t, url), 1) + " " + url
 		out, err := onTerminal(t, "n\n", args)
 		if err == nil || requests.Load() > 0 || !strings.Contains(out, object) || !strings.Contains(out, url) || !strings.Contains(out, "[y/N]") {
 			t.Errorf("%s, declined: %d requests, %v\n%s", args, requests.Load(), err, out)
