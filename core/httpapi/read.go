@@ -31,8 +31,10 @@ type readHandler struct {
 	sse       *sseHandler
 }
 
-// get serves a GET of a stream. If the requested offset is trimmed or belongs to another stream, the error response
-// tells the client where it can continue. The grant is ended when the response ends.
+// get serves a GET of a stream. The requested offset may have been trimmed, or may come from another stream, such as a
+// deleted one of the same name. In both cases, the error response tells the client where it can continue.
+//
+// get takes ownership of grant: h.read or the SSE reader calls grant.End when the read ends.
 func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	err := h.read(w, r, t, grant)
 	h.advisor.suggestBootstrap(w, r, t, err)

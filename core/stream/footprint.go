@@ -113,8 +113,8 @@ func (t *streamSet) set(s *state) *state {
 // beginChange must be called before a command changes a stream entry, because the entry's size may change. It subtracts
 // the entry from the total in t.excess (see Excess). endCommand later adds the entry back, at its new size.
 //
-// Outside of a command, beginChange does nothing. t.excess may then be wrong until the next spill, which recomputes it
-// from the cached entries.
+// Outside of a command, beginChange does nothing, so a change may leave t.excess wrong. The total is recomputed the
+// next time that idle entries are moved from the cache to the index (see Spill).
 func (t *streamSet) beginChange(s *state) {
 	if t.inCommand && !s.changing {
 		t.excess.add(s, -1)

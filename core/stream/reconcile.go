@@ -175,11 +175,11 @@ func (m *Machine) touchAll(now int64) {
 	m.update(func(s *state) bool { return s.touched < now }, func(s *state) { s.touched = now })
 }
 
-// Tombstone repeats a deletion during a restore. The stream is still in the restored checkpoint, but the manifest's
-// heartbeat says that it was deleted later. Tombstone reports whether it deleted the stream.
+// Tombstone marks a stream as deleted during a restore, and reports whether it did. It is for a stream that was deleted
+// after the restored checkpoint was written. The restore learns of such deletions from manifest.Heartbeat, a status
+// document in the object store.
 //
-// Despite the name, it only soft-deletes the stream, because forks may still read it. Reconcile later removes the
-// stream if no fork reads it.
+// The stream's data stays, because forks may still read it. Reconcile later removes the stream if no fork reads it.
 //
 // The incarnation argument says which stream of this name was deleted. If the machine's stream has a higher
 // incarnation, it was created after the deletion, and Tombstone leaves it alone.

@@ -42,8 +42,9 @@ type Groups interface {
 	DropReplica(ctx context.Context, group uint32) error
 	// Slots returns this node's view of how the slots are divided among the groups. It does not block.
 	Slots() placement.Slots
-	// Split requests that half of a group's slots move to a new group. If all is true, all its slots move, which is how
-	// group 0 gets rid of its streams. The group's leader performs the split later.
+	// Split requests that half of a group's slots move to a new group, or every slot if all is true. The group's leader
+	// performs the split later. Moving every slot is meant for group 0, so that it then holds only cluster metadata,
+	// such as the member list, and no streams.
 	Split(ctx context.Context, group uint32, all bool) error
 	placement.Mover
 }
