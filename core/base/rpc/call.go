@@ -25,6 +25,27 @@ type Caller interface {
 	Tell(peer string, m Method, payload []byte) bool
 }
 
+// Starter sends calls for which no goroutine waits. It is safe for concurrent use.
+type Starter interface {
+	// Start queues a call without blocking, and returns the outbox that the caller must flush. It does not keep the
+	// payload. After an error nothing was queued, and the receiver is not called.
+	//
+	// The method's handler must return an error only before it has acted, because the receiver gets ErrUnreachable for it.
+	Start(u Until, peer string, m Method, payload []byte, to Receiver) (Outbox, error)
+}
+
+// Receiver gets the outcome of a call that was started.
+type Receiver interface {
+	// Receive is called once, and must not block. It owns the answer.
+	Receive(answer []byte, err error)
+}
+
+// Outbox holds the queued calls to a peer.
+type Outbox interface {
+	// Flush sends all of them with one write, if there are any. It does not block.
+	Flush()
+}
+
 // Until says when a call is no longer worth waiting for. The zero value never does.
 type Until struct {
 	// Over ends the call when it is closed, with ErrUnreachable, unless the request has been sent.

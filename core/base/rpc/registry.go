@@ -42,16 +42,17 @@ const (
 
 // Calls about a group's data. Package core/replication/forward encodes them.
 const (
-	Propose   Method = 16 // apply a command as the leader
-	ReadIndex Method = 17 // confirm terms, and return the leader's position
-	Advance   Method = 19 // announce the caller's commit index; no answer
-	Drive     Method = 20 // complete a pending fork
-	Hear      Method = 21 // report whether the leaders of these groups were heard recently
-	Plan      Method = 22 // describe a stream and where its bytes are
-	List      Method = 23 // list the streams or metadata entries of a group
-	Leader    Method = 24 // name the leader of a group
-	Release   Method = 25 // allow the caller to drop its replica
-	Agree     Method = 26 // agree to vote in a group
+	Propose    Method = 16 // apply a command as the leader
+	ReadIndex  Method = 17 // confirm terms, and return the leader's position
+	Advance    Method = 19 // announce the caller's commit index; no answer
+	Drive      Method = 20 // complete a pending fork
+	Hear       Method = 21 // report whether the leaders of these groups were heard recently
+	Plan       Method = 22 // describe a stream and where its bytes are
+	List       Method = 23 // list the streams or metadata entries of a group
+	Leader     Method = 24 // name the leader of a group
+	Release    Method = 25 // allow the caller to drop its replica
+	Agree      Method = 26 // agree to vote in a group
+	ProposeAll Method = 27 // apply several commands in order as the leader, if that needs no waiting
 )
 
 // Service identifies what a stream between two processes carries. Its value is part of the wire format.
@@ -86,6 +87,7 @@ const (
 	first  = "0.1"
 	second = "0.2"
 	third  = "0.3"
+	fourth = "0.4"
 )
 
 // Entry describes a method or a service.
@@ -123,6 +125,7 @@ func methods() map[Method]Entry {
 		Leader:       {"leader", Nodes | Edges, second},
 		Release:      {"release", Nodes, second},
 		Agree:        {"agree", Nodes, second},
+		ProposeAll:   {"propose all", Nodes | Edges, fourth},
 		Scrub:        {"scrub", Nodes, third},
 		Sync:         {"sync", Nodes | Edges, third},
 	}
@@ -158,5 +161,8 @@ func Unanswered(number uint32) error {
 	if _, known := methods()[Method(number)]; known && number == uint32(Method(number)) {
 		return ErrStarting
 	}
-	return fmt.Errorf("no method %d", number)
+	return NoMethod(number)
 }
+
+// NoMethod returns the error with which every release answers a call that it does not know.
+func NoMethod(number uint32) error { return fmt.Errorf("no method %d", number) }

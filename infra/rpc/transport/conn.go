@@ -32,6 +32,9 @@ type Conn struct {
 	answered bool                // the reader has queued answers that are not written yet
 	monitor  monitor
 
+	overWatch overWatch
+	unknown   [256]atomic.Bool // by rpc.Method: the peer runs a release without it
+
 	out     *outbox
 	writing atomic.Bool  // a goroutine writes: the writer, or a sender that found no other
 	batch   []byte       // what that goroutine writes; reused

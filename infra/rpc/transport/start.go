@@ -1,0 +1,144 @@
+package transport
+
+import (
+	"bytes"
+	"errors"
+	"sync"
+	"time"
+
+	"ursula/core/base/rpc"
+	"ursula/infra/rpc/transport/wire"
+)
+
+var _ rpc.Starter = (*Transport)(nil)
+
+var errNotConnected = errors.New("not connected")
+
+// Start implements rpc.Starter. Unlike Call, it waits neither for a dial nor for room in the outbox.
+func (t *Transport) Start(u rpc.Until, peer string, m rpc.Method, payload []byte, to rpc.Receiver) (rpc.Outbox, error) {
+	p, err := t.peer(peer)
+	if err != nil {
+		return nil, err
+	}
+	c, up, _, _ := p.call.look()
+	switch {
+	case !up:
+		return nil, unreachable(errNotConnected)
+	case c.unknown[m].Load():
+		return nil, unreachable(rpc.NoMethod(uint32(m)))
+	case len(payload) > MaxCall:
+		return nil, unreachable(ErrTooLarge)
+	case len(payload) > wire.MaxBody:
+		payload = bytes.Clone(payload) // the outbox keeps a message that it sends in fragments
+	}
+	s := &started{conn: c, method: m, calls: &p.calls, to: to}
+	if u.Again {
+		s.over = u.Over
+	}
+	p.calls.begin()
+	if err := s.queue(payload); err != nil {
+		p.calls.end(err)
+		return nil, unreachable(err)
+	}
+	return c, nil
+}
+
+// Flush implements rpc.Outbox.
+func (c *Conn) Flush() {
+	if c.out.waits() {
+		c.flush(false)
+	}
+}
+
+// started is the Waiter of a call for which no goroutine waits.
+type started struct {
+	conn   *Conn
+	method rpc.Method
+	calls  *CallStatus
+	to     rpc.Receiver
+
+	over    <-chan struct{} // rpc.Until.Over, if that may end the call
+	wasOver bool            // over was closed at the last poll; guarded by pending.mu
+}
+
+func (s *started) queue(payload []byte) error {
+	c := s.conn
+	id, err := c.Expect(s, 0)
+	if err != nil {
+		return err
+	}
+	if _, err = c.queueParts(wire.Header{Kind: wire.Call, Channel: uint32(s.method), ID: id}, 0, [][]byte{payload}, nil); err != nil && c.Forget(id) {
+		return err
+	}
+	if s.over != nil {
+		c.overWatch.arm(c.pending)
+	}
+	return nil
+}
+
+// Answered implements Waiter.
+func (s *started) Answered(m Message) {
+	err := m.Err(s.conn.peer.Node)
+	if err == nil {
+		s.end(m.Own(), nil)
+		return
+	}
+	if string(m.Body()) == rpc.NoMethod(uint32(s.method)).Error() {
+		s.conn.unknown[s.method].Store(true)
+	}
+	s.end(nil, unreachable(err))
+}
+
+// Lost implements Waiter.
+func (s *started) Lost(cause error) { s.end(nil, lost(cause)) }
+
+func (s *started) end(answer []byte, err error) {
+	s.calls.end(err)
+	s.to.Receive(answer, err)
+}
+
+// overWatch ends the started calls of a connection whose rpc.Until.Over is closed. No goroutine selects on those
+// channels, so one timer polls them for as long as there are such calls.
+type overWatch struct {
+	mu    sync.Mutex
+	armed bool
+}
+
+// overPoll is the time between two polls. A call ends at the second poll that finds it over, which is answerGrace later
+// on average.
+const overPoll = answerGrace * 2 / 3
+
+func (w *overWatch) arm(calls *pending) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.armed {
+		w.armed = true
+		time.AfterFunc(overPoll, func() { w.poll(calls) })
+	}
+}
+
+func (w *overWatch) poll(calls *pending) {
+	w.mu.Lock()
+	w.armed = false
+	w.mu.Unlock()
+	remain := false
+	calls.end(func(l limited) bool {
+		s, ok := l.Waiter.(*started)
+		if !ok || s.over == nil {
+			return false
+		}
+		if s.wasOver {
+			return true
+		}
+		select {
+		case <-s.over:
+			s.wasOver = true
+		default:
+		}
+		remain = true
+		return false
+	}, errOver)
+	if remain {
+		w.arm(calls)
+	}
+}
