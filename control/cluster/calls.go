@@ -97,6 +97,9 @@ func ServeGroups(links *transport.Transport, nodes, edges *forward.Server) {
 	links.HandleLater(rpc.Propose, func(from string, payload []byte, reply *transport.Reply) bool {
 		return server(from).Begin(payload, reply)
 	})
+	links.HandleLater(rpc.ProposeAll, func(from string, payload []byte, reply *transport.Reply) bool {
+		return server(from).BeginAll(payload, reply)
+	})
 }
 
 func askCount(c rpc.Caller) func(context.Context, string, map[string]namespace.Used) (namespace.Count, error) {

@@ -39,6 +39,7 @@ type Node struct {
 	store.Reader
 	store.Seeker
 	store.Writer
+	store.Appender
 
 	options   Options
 	directory *datadir.Directory // nil at an edge
@@ -220,7 +221,9 @@ func (n *Node) wireStreams() {
 		groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, expiry: n.expiry,
 		resolver: fork.Resolver{Streams: n.reader, Memory: n.memory, Clustered: o.Cluster != nil}, maxProducers: o.MaxProducers,
 	}
-	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, expiry: n.expiry}
+	admitter := &admitter{proposer: n.proposer, memory: n.memory, expiry: n.expiry}
+	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
+	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter}
 	n.Reader, n.Seeker, n.Writer = n.reader, n.reader, n.writer
 }
 

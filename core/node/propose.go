@@ -157,22 +157,22 @@ func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c 
 	if err == nil && r.Err != nil {
 		c.Expiry = asked // the command may be proposed again, when the bucket has other settings
 	}
-	if err == nil && r.Err == nil && len(c.Data) > 0 {
-		p.store.traceWrite(ctx, g)
-	}
-	p.conclude(g, c, &r, err)
+	p.conclude(ctx, g, c, &r, err)
 	return r, err
 }
 
 // mustWait reports whether a command needs proposeTo, because a step before the proposal may block. Otherwise it has applied
 // the bucket's settings.
 func (p *proposer) mustWait(g *replica.Group, c *stream.Command) bool {
-	return !p.store.Gate.IsOpen() || p.upgrades(g, c) || !g.Engine.Replica().Cached(c.Name) ||
-		p.policy.Lacks(c) || p.policy.Apply(g, c) != nil
+	return !p.store.Gate.IsOpen() || p.upgrades(g, c) || g.Leads() && g.Engine.Replica().NeedsFetch(c.Name) ||
+		g.Engine != nil && (p.policy.Lacks(c) || p.policy.Apply(g, c) != nil)
 }
 
 // conclude follows the outcome of a proposal.
-func (p *proposer) conclude(g *replica.Group, c *stream.Command, r *stream.Result, err error) {
+func (p *proposer) conclude(ctx context.Context, g *replica.Group, c *stream.Command, r *stream.Result, err error) {
+	if err == nil && r.Err == nil && len(c.Data) > 0 {
+		p.store.traceWrite(ctx, g)
+	}
 	if c.Op == stream.OpReturn {
 		p.store.flusher.Kick() // there may be garbage now
 	}

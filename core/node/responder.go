@@ -20,7 +20,7 @@ type responder struct {
 	memory   *memory
 	reader   *reader
 	forks    *fork.Driver
-	expiry   *expiry
+	admitter *admitter
 }
 
 // Local implements forward.Node.
@@ -46,61 +46,17 @@ func (p *responder) ProposeHere(ctx context.Context, id uint32, c *stream.Comman
 	}
 	defer p.memory.Release(size)
 	r, err := p.proposer.proposeTo(ctx, g, g.Raft, c)
-	p.expect(c, &r, err)
+	p.admitter.expect(c, &r, err)
 	return r, err
 }
 
-// expect plans the expiry of a stream that another node has created here: that is the leader's job.
-func (p *responder) expect(c *stream.Command, r *stream.Result, err error) {
-	if err == nil && r.Info != nil {
-		p.expiry.expect(r.Info.Expiry, c.Now)
-	}
-}
-
 // BeginHere implements forward.Node.
-func (p *responder) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
+func (p *responder) BeginHere(id uint32, proposals []group.Proposal, reply group.Reply) error {
 	g := p.groups.Get(id)
 	if g == nil {
 		return group.ErrNoLeader
 	}
-	if p.proposer.mustWait(g, c) {
-		return forward.ErrWaits
-	}
-	a := &arrival{Reply: reply, responder: p, group: g, command: c, op: c.Op, size: int64(len(c.Data))}
-	if _, err := p.memory.admit(c); err != nil {
-		return fmt.Errorf("%w: %w", group.ErrOverloaded, err)
-	}
-	p.proposer.journal.load(id).Add(a.size + entryOverhead)
-	p.proposer.stamp(c)
-	err := g.Raft.Begin(c, a)
-	if err != nil {
-		a.leave()
-	}
-	return err
-}
-
-// arrival is a command of BeginHere. It counts against the memory and the journal until its outcome is known.
-type arrival struct {
-	group.Reply
-	responder *responder
-	group     *replica.Group
-	command   *stream.Command
-	op        stream.Op
-	size      int64
-}
-
-func (a *arrival) leave() {
-	a.responder.proposer.journal.load(a.group.ID).Add(-a.size - entryOverhead)
-	a.responder.memory.Release(a.size)
-	a.responder.proposer.stamped(a.op)
-}
-
-// Outcome implements group.Reply.
-func (a *arrival) Outcome(r stream.Result, err error) {
-	a.leave()
-	a.responder.expect(a.command, &r, err)
-	a.responder.proposer.conclude(a.group, a.command, &r, err)
-	a.Reply.Outcome(r, err)
+	return p.admitter.begin(g, proposals, reply, g.Engine.Begin)
 }
 
 // DriveHere implements forward.Node.

@@ -64,7 +64,7 @@ func TestACommandThatCannotBeBegunIsRefused(t *testing.T) {
 type deposed struct{ fakeNode }
 
 // BeginHere implements forward.Node.
-func (*deposed) BeginHere(uint32, *stream.Command, group.Reply) error { return group.ErrNoLeader }
+func (*deposed) BeginHere(uint32, []group.Proposal, group.Reply) error { return group.ErrNoLeader }
 
 // What would have to wait, or is traced, or makes no sense, is left to a goroutine.
 func TestWhatIsNotBegun(t *testing.T) {

@@ -124,9 +124,10 @@ func (h *host) ProposeHere(ctx context.Context, _ uint32, c *stream.Command) (st
 }
 
 // BeginHere implements forward.Node.
-func (h *host) BeginHere(_ uint32, c *stream.Command, reply group.Reply) error {
+func (h *host) BeginHere(_ uint32, proposals []group.Proposal, reply group.Reply) error {
+	c := proposals[0].Command // forwardtest sends one command at a time
 	c.Now = h.Clock()
-	return h.local.Begin(c, reply)
+	return h.local.Begin([]*group.Proposal{&proposals[0]}, reply)
 }
 
 // DriveHere implements forward.Node.

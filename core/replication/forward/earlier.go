@@ -26,8 +26,8 @@ func (n forEarlierEdges) ProposeHere(ctx context.Context, id uint32, c *stream.C
 }
 
 // BeginHere implements Node.
-func (n forEarlierEdges) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
-	return n.Node.BeginHere(id, c, earlierReply{reply})
+func (n forEarlierEdges) BeginHere(id uint32, proposals []group.Proposal, reply group.Reply) error {
+	return n.Node.BeginHere(id, proposals, earlierReply{reply, proposals})
 }
 
 // DriveHere implements Node.
@@ -43,10 +43,18 @@ func (n forEarlierEdges) PlanHere(ctx context.Context, id uint32, q *Query) (str
 	return plan, err
 }
 
-type earlierReply struct{ group.Reply }
+type earlierReply struct {
+	group.Reply
+	proposals []group.Proposal
+}
 
-// Outcome implements group.Reply.
-func (e earlierReply) Outcome(r stream.Result, err error) { e.Reply.Outcome(withoutIdentities(r), err) }
+// Done implements group.Reply.
+func (e earlierReply) Done() {
+	for i := range e.proposals {
+		e.proposals[i].Result = withoutIdentities(e.proposals[i].Result)
+	}
+	e.Reply.Done()
+}
 
 // withoutIdentities returns a copy of r with all StoredIdentity fields cleared, for edges that cannot decode them. It
 // does not modify data that r points to, because other callers may share that data.

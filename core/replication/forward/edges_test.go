@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
@@ -19,7 +20,7 @@ func TestEdgesProposeWhatClientsAskFor(t *testing.T) {
 		if _, err := n.ProposeHere(t.Context(), 0, &stream.Command{Op: op}); !errors.Is(err, errNotForEdges) {
 			t.Errorf("operation %d: %v", op, err)
 		}
-		if err := n.BeginHere(0, &stream.Command{Op: op}, nil); !errors.Is(err, errNotForEdges) {
+		if err := n.BeginHere(0, []group.Proposal{{Command: &stream.Command{Op: stream.OpAppend}}, {Command: &stream.Command{Op: op}}}, nil); !errors.Is(err, errNotForEdges) {
 			t.Errorf("operation %d, later: %v", op, err)
 		}
 	}

@@ -48,7 +48,7 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 		buggify.Delay("forward: between choosing the leader and proposing")
 		r, err := e.propose(ctx, leader, c)
 		if err == nil && uncertain {
-			return r, retryOutcome(&r)
+			return r, RetryOutcome(&r)
 		}
 		if err == nil || !mayRepeat(c, err) || !waited.pause(ctx, changed) {
 			return r, err
@@ -106,16 +106,16 @@ func mayRepeat(c *stream.Command, err error) bool {
 	return false
 }
 
-// retryOutcome checks the result of a command that was resent because the outcome of its first attempt was unknown.
+// RetryOutcome checks the result of a command that was resent because the outcome of its first attempt was unknown.
 //
-// If the state machine refused the retry, retryOutcome returns group.ErrUnknownOutcome, because the refusal does not
+// If the state machine refused the retry, RetryOutcome returns group.ErrUnknownOutcome, because the refusal does not
 // prove that the first attempt failed. The first attempt may still be in flight. Or it may have succeeded, and the
 // retry was refused only because the stream has changed since.
 //
 // The exception is a refusal with stream.ErrMoved, which means that the stream now belongs to another group.
-// retryOutcome then returns nil, so that the proposer sees ErrMoved in the result and sends the command to that group.
+// RetryOutcome then returns nil, so that the proposer sees ErrMoved in the result and sends the command to that group.
 // If the first attempt did succeed, that group recognizes the command as a duplicate.
-func retryOutcome(r *stream.Result) error {
+func RetryOutcome(r *stream.Result) error {
 	if r.Err == nil || errors.Is(r.Err, stream.ErrMoved) { // the stream's new group detects the duplicate
 		return nil
 	}

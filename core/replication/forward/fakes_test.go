@@ -160,8 +160,12 @@ func (n *fakeNode) ProposeHere(ctx context.Context, id uint32, c *stream.Command
 	return n.groups[id].Propose(ctx, c)
 }
 
-func (n *fakeNode) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
-	reply.Outcome(n.ProposeHere(context.Background(), id, c))
+func (n *fakeNode) BeginHere(id uint32, proposals []group.Proposal, reply group.Reply) error {
+	for i := range proposals {
+		p := &proposals[i]
+		p.Result, p.Err = n.ProposeHere(p.Context, id, p.Command)
+	}
+	reply.Done()
 	reply.Send()
 	return nil
 }

@@ -73,12 +73,12 @@ type Node interface {
 	// ProposeHere proposes a command to this node's own replica of the group, and never forwards it. It first checks
 	// that the node can accept the command (admission), and sets the command's timestamp.
 	ProposeHere(ctx context.Context, group uint32, c *stream.Command) (stream.Result, error)
-	// BeginHere is the asynchronous form of ProposeHere. If it returns an error, the command was not executed, and
-	// reply is not called. Two errors have a special meaning:
-	//   - group.ErrNoLeader: this node is not the leader.
-	//   - ErrWaits: proposing the command might block. The command is unchanged, and the caller must pass it to
-	//     ProposeHere instead.
-	BeginHere(group uint32, c *stream.Command, reply group.Reply) error
+	// BeginHere is the asynchronous form of ProposeHere, for commands that share a log entry. If proposing a command
+	// might block, its outcome is ErrWaits, and so is that of the later commands for the same stream.
+	//
+	// If BeginHere returns an error, no command was executed, and reply is not called. The error is group.ErrNoLeader
+	// if this node is not the leader, and ErrWaits if all commands might block.
+	BeginHere(group uint32, proposals []group.Proposal, reply group.Reply) error
 	// DriveHere finishes creating a pending fork, in a group that this node leads.
 	DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error)
 	// PlanHere answers a query from this node's replica of a group.

@@ -48,7 +48,7 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 		return struct{}{}, err
 	})
 	if err == nil && uncertain {
-		err = retryOutcome(&result)
+		err = RetryOutcome(&result)
 	}
 	return result, err
 }
@@ -116,10 +116,7 @@ func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bo
 		if err == nil {
 			return answer, nil
 		}
-		if known := r.leader.Load(); known != nil && *known == leader && unanswered(err) {
-			invariants.Mark("forward: the cached leader of a remote group fails")
-			r.leader.CompareAndSwap(known, nil) // unless another request has already found a new leader
-		}
+		r.failed(leader, err)
 		if !shouldRetry(err) {
 			return answer, err
 		}
@@ -132,6 +129,14 @@ func askLeader[T any](ctx context.Context, r *Remote, shouldRetry func(error) bo
 		if err := r.checkRoute(); err != nil {
 			return answer, err
 		}
+	}
+}
+
+// failed forgets the cached leader if err shows that it may no longer lead.
+func (r *Remote) failed(leader string, err error) {
+	if known := r.leader.Load(); known != nil && *known == leader && unanswered(err) {
+		invariants.Mark("forward: the cached leader of a remote group fails")
+		r.leader.CompareAndSwap(known, nil) // unless another request has already found a new leader
 	}
 }
 

@@ -108,7 +108,7 @@ var _ group.Engine = (*Engine)(nil)
 
 // Methods lists the calls that a Server answers.
 func Methods() []rpc.Method {
-	return []rpc.Method{rpc.Propose, rpc.ReadIndex, rpc.Advance, rpc.Drive, rpc.Hear, rpc.Plan, rpc.List, rpc.Leader, rpc.Release, rpc.Agree}
+	return []rpc.Method{rpc.Propose, rpc.ReadIndex, rpc.Advance, rpc.Drive, rpc.Hear, rpc.Plan, rpc.List, rpc.Leader, rpc.Release, rpc.Agree, rpc.ProposeAll}
 }
 
 // Answer dispatches a call from another node to the handler for method m.
@@ -116,6 +116,8 @@ func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload 
 	switch m {
 	case rpc.Propose:
 		return s.Propose(ctx, from, payload)
+	case rpc.ProposeAll:
+		return nil, nil // BeginAll has declined the call, and an empty answer says that no command was executed
 	case rpc.ReadIndex:
 		return s.ReadIndex(ctx, from, payload)
 	case rpc.Advance:
@@ -148,56 +150,6 @@ func NotServing(m rpc.Method) ([]byte, error) {
 	return nil, err
 }
 
-// ErrWaits is returned by Node.BeginHere if proposing the command might block, for example because the stream's entry
-// must first be read from disk. The caller then uses Node.ProposeHere instead.
-var ErrWaits = errors.New("the command waits for another one")
-
-// Begin is the asynchronous form of Propose. It returns at once, and the response is passed to reply. Begin takes
-// ownership of payload. In the following cases it does nothing and returns false, and the caller must use Propose
-// instead:
-//   - This node is not the leader.
-//   - The command is malformed or traced.
-//   - Proposing the command would block.
-func (s *Server) Begin(payload []byte, reply Reply) (ok bool) {
-	p, err := decodePropose(payload)
-	if err != nil || p.trace != nil {
-		return false
-	}
-	if g := s.node.Local(p.group); g == nil || !g.Leads() {
-		return false
-	}
-	begun := &asyncProposal{command: p.command, reply: reply}
-	err = s.node.BeginHere(p.group, &begun.command, begun)
-	if errors.Is(err, ErrWaits) {
-		return false
-	}
-	if err != nil {
-		begun.Outcome(stream.Result{}, err)
-		begun.Send()
-	}
-	return true
-}
-
-// Reply receives the response to a call. Answer is called first, with the response, and then Send. Each is called once,
-// and must not block.
-type Reply interface {
-	Answer(answer []byte)
-	// Send transmits the response, together with other responses that are ready.
-	Send()
-}
-
-// asyncProposal is a command that Begin has queued. It passes the outcome to reply.
-type asyncProposal struct {
-	command stream.Command
-	reply   Reply
-}
-
-// Outcome implements group.Reply.
-func (b *asyncProposal) Outcome(r stream.Result, err error) { b.reply.Answer(encodeOutcome(&r, err)) }
-
-// Send implements group.Reply.
-func (b *asyncProposal) Send() { b.reply.Send() }
-
 // ForEdges wraps n so that it accepts only the commands that edges may propose: those that come from client requests.
 // It rejects internal commands, such as changes of the member list or of the locations of cold objects.
 func ForEdges(n Node) Node { return forEdges{n} }
@@ -222,9 +174,11 @@ func (n forEdges) ProposeHere(ctx context.Context, id uint32, c *stream.Command)
 }
 
 // BeginHere implements Node.
-func (n forEdges) BeginHere(id uint32, c *stream.Command, reply group.Reply) error {
-	if err := mayPropose(c); err != nil {
-		return err
+func (n forEdges) BeginHere(id uint32, proposals []group.Proposal, reply group.Reply) error {
+	for i := range proposals {
+		if err := mayPropose(proposals[i].Command); err != nil {
+			return err
+		}
 	}
-	return n.Node.BeginHere(id, c, reply)
+	return n.Node.BeginHere(id, proposals, reply)
 }

@@ -20,10 +20,16 @@ func (s *Server) Trace(t trace.Tracer) { s.tracer = t }
 // traced starts the span of a call to the leader. It returns the call's encoded header, which includes the trace
 // context, and the span. If the request is not traced, the header has only the group id, and the span is nil.
 func (s *sender) traced(ctx context.Context, leader string, m rpc.Method) (head []byte, call trace.Span) {
-	if call = s.span(ctx, leader, m); call == nil {
-		return proposeHead(s.id), nil
+	call = s.span(ctx, leader, m)
+	return s.appendHead(nil, call), call
+}
+
+// appendHead appends the header of a call, whose span is nil unless it is traced.
+func (s *sender) appendHead(dst []byte, call trace.Span) []byte {
+	if call == nil {
+		return binary.LittleEndian.AppendUint32(dst, s.id)
 	}
-	return appendContext(proposeHead(s.id|hasTrace), call.Context()), call
+	return appendContext(binary.LittleEndian.AppendUint32(dst, s.id|hasTrace), call.Context())
 }
 
 // tracedQuery inserts the trace context into an encoded query, after the group id. If the request is not traced, it
@@ -36,7 +42,7 @@ func (s *sender) tracedQuery(ctx context.Context, leader string, query []byte) (
 	if call == nil {
 		return query, nil
 	}
-	return append(appendContext(proposeHead(s.id|hasTrace), call.Context()), query[groupBytes:]...), call
+	return append(s.appendHead(nil, call), query[groupBytes:]...), call
 }
 
 // span starts the span of a call to a node. It returns nil if the request is not traced.

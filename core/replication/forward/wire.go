@@ -62,6 +62,14 @@ func joinParts(parts [][]byte) []byte {
 	return joined
 }
 
+// appendPart appends what encode appends, prefixed with its length as in joinParts.
+func appendPart(dst []byte, encode func([]byte) []byte) []byte {
+	start := len(dst)
+	dst = encode(append(dst, 0, 0, 0, 0))
+	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)-start-4))
+	return dst
+}
+
 // cutParts returns the parts that joinParts has joined. They share the payload's memory.
 func cutParts(payload []byte) (parts [][]byte, err error) {
 	for len(payload) > 0 {
@@ -106,14 +114,16 @@ func statusOf(err error) byte {
 
 // encodeOutcome encodes the result or error of a call as a response. If err is listed in wireErrors, the response has
 // the error's status byte and text, and no result. Any other error is stored in r.Err, and sent as part of the result.
-func encodeOutcome(r *stream.Result, err error) []byte {
+func encodeOutcome(r *stream.Result, err error) []byte { return appendOutcome(nil, r, err) }
+
+func appendOutcome(dst []byte, r *stream.Result, err error) []byte {
 	if err != nil {
 		if status := statusOf(err); status != 0 {
-			return append([]byte{status}, err.Error()...)
+			return append(append(dst, status), err.Error()...)
 		}
 		r.Err = err
 	}
-	return stream.AppendResult([]byte{0}, r)
+	return stream.AppendResult(append(dst, 0), r)
 }
 
 // decodeOutcome decodes the output of encodeOutcome. For a malformed response it returns group.ErrUnknownOutcome,

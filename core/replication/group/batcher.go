@@ -40,10 +40,8 @@ type Batcher struct {
 	attributes []trace.Attribute
 	submitting atomic.Pointer[Timings] // timings of the entry in flight, if it is traced
 
-	replies []Reply // scratch space of the goroutine that processes a batch
-
 	mu     sync.Mutex
-	queue  []*proposal
+	queue  []*Proposal
 	bytes  int           // total data size of the queued commands
 	busy   bool          // a batch is in flight
 	closed bool          // new proposals are rejected
@@ -70,23 +68,45 @@ func (b *Batcher) Pace(pace func()) { b.pace = pace }
 // There is one exception. If no batch is in flight, the calling goroutine submits the next batch itself. Propose then
 // returns only when that batch is done, even if ctx ends earlier.
 func (b *Batcher) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
-	p := &proposal{command: c, traced: b.trace(ctx), done: make(chan struct{}, 1)}
-	first, err := b.enqueue(p)
+	w := &waiter{Proposal: Proposal{Command: c, traced: b.trace(ctx)}, done: make(chan struct{}, 1)}
+	w.reply = w
+	first, err := b.enqueue(&w.Proposal)
 	if err != nil {
-		p.traced.abandon(err)
+		w.traced.abandon(err)
 		return stream.Result{}, err
 	}
 	if first {
 		buggify.Delay("group: between queueing a command and processing its batch")
 		b.runOnce()
 	}
-	if !p.wait(ctx) {
+	if !w.wait(ctx) {
 		err := fmt.Errorf("%w: %w", ErrUnknownOutcome, context.Cause(ctx))
-		p.traced.abandon(err)
+		w.traced.abandon(err)
 		return stream.Result{}, err
 	}
-	p.traced.end(p.err)
-	return p.result, p.err
+	w.traced.end(w.Err)
+	return w.Result, w.Err
+}
+
+// Begin queues one or more proposals without waiting, and tells reply when they have their outcomes. They are applied
+// in order and in the same log entry, whatever its size, so a failure of the log hits all of them or none. If Begin
+// returns an error, nothing was queued, and reply is not called.
+func (b *Batcher) Begin(proposals []*Proposal, reply Reply) error {
+	for _, p := range proposals {
+		p.traced, p.reply = b.trace(p.Context), nil
+	}
+	proposals[len(proposals)-1].reply = reply
+	first, err := b.enqueue(proposals...)
+	if err != nil {
+		for _, p := range proposals {
+			p.traced.abandon(err)
+		}
+		return err
+	}
+	if first {
+		go b.run()
+	}
+	return nil
 }
 
 // Close makes the batcher refuse new proposals, and waits until all accepted ones have an outcome. It may be called
@@ -101,19 +121,23 @@ func (b *Batcher) Close() {
 	<-b.idle
 }
 
-// enqueue adds p to the queue. It returns true if no batch was in flight. The caller is then responsible for processing
-// the next batch.
-func (b *Batcher) enqueue(p *proposal) (first bool, err error) {
+// enqueue adds all proposals to the queue, or none. It returns true if no batch was in flight. The caller is then
+// responsible for processing the next batch.
+func (b *Batcher) enqueue(proposals ...*Proposal) (first bool, err error) {
+	bytes := 0
+	for _, p := range proposals {
+		bytes += len(p.Command.Data)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.closed:
 		return false, ErrShutdown
-	case len(b.queue) >= maxQueuedCommands, b.bytes >= maxQueuedBytes && len(p.command.Data) > smallCommand:
+	case len(b.queue)+len(proposals) > maxQueuedCommands, b.bytes >= maxQueuedBytes && bytes > smallCommand:
 		return false, ErrOverloaded
 	}
-	b.queue = append(b.queue, p)
-	b.bytes += len(p.command.Data)
+	b.queue = append(b.queue, proposals...)
+	b.bytes += bytes
 	first = !b.busy
 	b.busy = true
 	return first, nil
@@ -163,19 +187,22 @@ func (b *Batcher) pending() bool {
 	return false
 }
 
-// take removes the next batch from the queue, which is not empty.
-func (b *Batcher) take() []*proposal {
+// take removes the next batch from the queue, which is not empty. It never separates the proposals of one Begin.
+func (b *Batcher) take() []*Proposal {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	invariants.Check(b.busy && len(b.queue) > 0, "only the busy goroutine takes a batch, and never an empty one")
 	n, size := 0, 0
-	for n < len(b.queue) && n < maxBatchCommands {
-		c := b.queue[n].command
-		if size += encodedSize(c); n > 0 && size > b.limit {
+	for i, p := range b.queue {
+		if size += encodedSize(p.Command); n > 0 && (size > b.limit || i >= maxBatchCommands) {
 			break
 		}
-		b.bytes -= len(c.Data)
-		n++
+		if p.reply != nil {
+			n = i + 1
+		}
+	}
+	for _, p := range b.queue[:n] {
+		b.bytes -= len(p.Command.Data)
 	}
 	if n == len(b.queue) {
 		batch := b.queue
@@ -197,7 +224,7 @@ func encodedSize(c *stream.Command) int {
 const commandOverhead = 128
 
 // process submits a batch as one entry and answers its proposals.
-func (b *Batcher) process(batch []*proposal) {
+func (b *Batcher) process(batch []*Proposal) {
 	timings := b.timingsOf(batch)
 	entry := encode(batch)
 	if timings != nil {
@@ -212,91 +239,24 @@ func (b *Batcher) process(batch []*proposal) {
 		err = fmt.Errorf("%w: %d results for %d commands", ErrUnknownOutcome, len(results), len(batch))
 	}
 	for i, p := range batch {
-		if p.err = err; err == nil {
-			p.result = results[i]
+		if p.Err = err; err == nil {
+			p.Result = results[i]
 			p.traced.attach(timings)
 		}
 	}
-	b.answer(batch)
+	answer(batch)
 }
 
 // encode encodes a batch as one log entry. It allocates a new buffer each time, because the log keeps the buffer, and
 // the decoded commands point into it.
-func encode(batch []*proposal) []byte {
+func encode(batch []*Proposal) []byte {
 	size := 1
 	for _, p := range batch {
-		size += encodedSize(p.command)
+		size += encodedSize(p.Command)
 	}
 	entry := stream.BeginBatch(make([]byte, 0, size))
 	for _, p := range batch {
-		entry = stream.AppendToBatch(entry, p.command)
+		entry = stream.AppendToBatch(entry, p.Command)
 	}
 	return entry
-}
-
-// proposal is a command that is queued or in flight in a Batcher.
-type proposal struct {
-	command *stream.Command
-	traced  *traced // nil unless the request is traced
-	reply   Reply   // set by Begin; nil for Propose, which waits on done
-	result  stream.Result
-	err     error
-	done    chan struct{} // receives one value when result and err are set
-}
-
-// wait blocks until the proposal has an outcome or ctx ends, and reports whether it has an outcome. If both have
-// happened, it returns true.
-func (p *proposal) wait(ctx context.Context) bool {
-	select {
-	case <-p.done:
-		return true
-	case <-ctx.Done():
-	}
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
-
-// Reply receives the outcome of an asynchronous proposal (see Begin). The batcher calls each method once, on the
-// goroutine that answers all proposals of an entry, so the methods must not block.
-type Reply interface {
-	// Outcome receives the result or error that Propose would return.
-	Outcome(r stream.Result, err error)
-	// Send is called when every proposal of the entry has its outcome, so that the answers
-	// can be sent together.
-	Send()
-}
-
-// Begin queues a command without waiting, and later passes the outcome to reply. Unlike Propose, it does not occupy a
-// goroutine while the command is in flight. If Begin returns an error, the command was not queued, and reply is not
-// called.
-func (b *Batcher) Begin(c *stream.Command, reply Reply) error {
-	first, err := b.enqueue(&proposal{command: c, reply: reply})
-	if err != nil {
-		return err
-	}
-	if first {
-		go b.run()
-	}
-	return nil
-}
-
-// answer delivers the outcomes of a batch.
-func (b *Batcher) answer(batch []*proposal) {
-	for _, p := range batch {
-		if p.reply == nil {
-			p.done <- struct{}{}
-			continue
-		}
-		p.reply.Outcome(p.result, p.err)
-		b.replies = append(b.replies, p.reply)
-	}
-	for _, r := range b.replies {
-		r.Send()
-	}
-	clear(b.replies)
-	b.replies = b.replies[:0]
 }

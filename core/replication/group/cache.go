@@ -156,12 +156,17 @@ func (r *Replica) fetch(find func(*stream.Machine) *stream.Fetch) (f *stream.Fet
 	return f
 }
 
-// Cached reports whether an operation on the stream can run from memory alone. If it returns false, the operation must
-// first read from the stream index on disk.
-func (r *Replica) Cached(name stream.Name) bool {
-	f := r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
+// NeedsFetch reports whether an operation on the stream must first read from the stream index on disk. It never
+// blocks, and returns false while the state is being changed. That is safe for a command, because ApplyEntry reads
+// whatever is missing.
+func (r *Replica) NeedsFetch(name stream.Name) bool {
+	if r.IndexBytes() == 0 || !r.mu.TryRLock() {
+		return false
+	}
+	f := r.machine.Fetch(name)
+	r.mu.RUnlock()
 	f.Release()
-	return f == nil
+	return f != nil
 }
 
 // Fetch loads a stream's entry from the stream index, unless it is already in memory. It holds no lock during the disk

@@ -48,6 +48,9 @@ type Engine interface {
 	// The caller must not modify c or its data during the call. If Propose returns an error, the caller must never
 	// modify them again, because the engine may still be using them.
 	Propose(ctx context.Context, c *stream.Command) (stream.Result, error)
+	// Begin is the asynchronous form of Propose (see Batcher.Begin). It never waits for an election or forwards: if
+	// this node is not the leader, it returns ErrNoLeader.
+	Begin(proposals []*Proposal, reply Reply) error
 	// Confirm prepares a linearizable read of the Replica. It returns nil once both of these hold:
 	//   - This node is confirmed as the leader.
 	//   - This node has applied every command that was acknowledged, or visible on any replica, before the call.

@@ -17,7 +17,14 @@ type replies struct {
 	said []string
 }
 
-func (r *replies) to(name string) group.Reply { return noted{r, name} }
+// to returns the arguments of Begin for some commands.
+func (r *replies) to(name string, commands ...*stream.Command) ([]*group.Proposal, group.Reply) {
+	n := noted{replies: r, name: name}
+	for _, c := range commands {
+		n.proposals = append(n.proposals, &group.Proposal{Command: c})
+	}
+	return n.proposals, n
+}
 
 func (r *replies) note(format string, args ...any) {
 	r.mu.Lock()
@@ -27,11 +34,16 @@ func (r *replies) note(format string, args ...any) {
 
 type noted struct {
 	*replies
-	name string
+	name      string
+	proposals []*group.Proposal
 }
 
-// Outcome implements group.Reply.
-func (n noted) Outcome(r stream.Result, err error) { n.note("%s: %d %v", n.name, r.Next.Position, err) }
+// Done implements group.Reply.
+func (n noted) Done() {
+	for _, p := range n.proposals {
+		n.note("%s: %d %v", n.name, p.Result.Next.Position, p.Err)
+	}
+}
 
 // Send implements group.Reply.
 func (n noted) Send() { n.note("send %s", n.name) }
@@ -47,7 +59,7 @@ func TestWhoDoesNotWaitIsTold(t *testing.T) {
 		})
 		var heard replies
 		begin := func(i int) {
-			if err := b.Begin(numbered("n", i), heard.to(fmt.Sprint("n", i))); err != nil {
+			if err := b.Begin(heard.to(fmt.Sprint("n", i), numbered("n", i))); err != nil {
 				t.Error(err)
 			}
 		}
@@ -84,16 +96,47 @@ func TestWhoDoesNotWaitHearsOfFailures(t *testing.T) {
 		failure := errors.New("lost")
 		b := group.NewBatcher(func([]byte) ([]stream.Result, error) { return nil, failure })
 		var heard replies
-		if err := b.Begin(numbered("n", 1), heard.to("n1")); err != nil {
+		if err := b.Begin(heard.to("n1", numbered("n", 1))); err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
 		b.Close()
-		if err := b.Begin(numbered("n", 2), heard.to("n2")); !errors.Is(err, group.ErrShutdown) {
+		if err := b.Begin(heard.to("n2", numbered("n", 2))); !errors.Is(err, group.ErrShutdown) {
 			t.Errorf("after the end: %v", err)
 		}
 		if got := fmt.Sprint(heard.said); got != "[n1: 0 lost send n1]" {
 			t.Errorf("said %s", got)
+		}
+	})
+}
+
+func TestProposalsOfOneBeginShareAnEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, gate := &entryLog{}, make(chan struct{})
+		b := group.NewBatcher(func(entry []byte) ([]stream.Result, error) {
+			<-gate
+			return log.submit(entry)
+		})
+		b.Limit(600) // four commands
+		var heard replies
+		for _, count := range []int{1, 2, 3, 1, 9, 1} {
+			commands := make([]*stream.Command, count)
+			for i := range commands {
+				commands[i] = numbered("n", i)
+			}
+			if err := b.Begin(heard.to("n", commands...)); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		close(gate)
+		b.Close()
+		var sizes []int
+		for _, entry := range log.entries {
+			sizes = append(sizes, len(entry))
+		}
+		if got := fmt.Sprint(sizes); got != "[1 2 4 9 1]" {
+			t.Errorf("the entries have %s commands", got)
 		}
 	})
 }

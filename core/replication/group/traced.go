@@ -112,7 +112,7 @@ func (b *Batcher) trace(ctx context.Context) *traced {
 // timingsOf returns new Timings for the log entry of a batch, or nil if no command in the batch is traced. It also
 // links the span of each traced command to the span of the first traced command. The links show in a trace that these
 // commands share one log entry.
-func (b *Batcher) timingsOf(batch []*proposal) *Timings {
+func (b *Batcher) timingsOf(batch []*Proposal) *Timings {
 	if b.tracer == nil {
 		return nil
 	}

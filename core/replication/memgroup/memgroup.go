@@ -42,6 +42,11 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 	return e.batcher.Propose(ctx, c)
 }
 
+// Begin implements group.Engine.
+func (e *Engine) Begin(proposals []*group.Proposal, reply group.Reply) error {
+	return e.batcher.Begin(proposals, reply)
+}
+
 // Confirm implements group.Engine. It always succeeds, because no other node can be the leader.
 func (e *Engine) Confirm(context.Context) error { return nil }
 

@@ -84,35 +84,46 @@ func (e *Engine) Propose(ctx context.Context, c *stream.Command) (stream.Result,
 			c.Now = e.options.Clock() // the timestamp is stale after waiting for the election
 		}
 	}
-	if err := e.reserve(c); err != nil {
+	if err := e.reserve(reservation(c)); err != nil {
 		return stream.Result{}, err
 	}
 	buggify.Delay("raftgroup: between the leadership check and queueing a command")
 	return e.batcher.Propose(ctx, c)
 }
 
-// Begin is the asynchronous form of Propose (see group.Batcher.Begin). It does not wait for an election: if this
-// node is not the leader, it returns group.ErrNoLeader.
-func (e *Engine) Begin(c *stream.Command, reply group.Reply) error {
+// Begin implements group.Engine.
+func (e *Engine) Begin(proposals []*group.Proposal, reply group.Reply) error {
 	if !e.Leads() {
 		return group.ErrNoLeader
 	}
-	if err := e.reserve(c); err != nil {
+	bytes := 0
+	for _, p := range proposals {
+		bytes += reservation(p.Command)
+	}
+	if err := e.reserve(bytes); err != nil {
 		return err
 	}
-	return e.batcher.Begin(c, reply)
+	return e.batcher.Begin(proposals, reply)
 }
 
-// reserve reserves journal space for a command, and fails if the disk is full.
+// reserve reserves journal space, and fails if the disk is full.
+func (e *Engine) reserve(bytes int) error {
+	if e.options.Reserve == nil || bytes == 0 {
+		return nil
+	}
+	return e.options.Reserve(bytes)
+}
+
+// reservation returns how many bytes of journal space to reserve for a command.
 //
 // Commands that help to free space need no reservation, so they still work on a full disk. They use a small emergency
 // space that the journal sets aside. Clients must not be able to use that space up, so any command that they can
 // trigger without limit does need a reservation. That includes stream.OpTouch, which a read triggers to renew a TTL.
-func (e *Engine) reserve(c *stream.Command) error {
-	if e.options.Reserve == nil || !c.Op.ReservesDisk() {
-		return nil
+func reservation(c *stream.Command) int {
+	if !c.Op.ReservesDisk() {
+		return 0
 	}
-	return e.options.Reserve(len(c.Data) + len(c.Attributes) + len(c.Name) + 256)
+	return len(c.Data) + len(c.Attributes) + len(c.Name) + 256
 }
 
 // submit replicates one log entry, and returns the results of its commands. It returns group.ErrNoLeader only if Raft

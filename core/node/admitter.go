@@ -1,0 +1,90 @@
+package node
+
+import (
+	"slices"
+
+	"ursula/core/base/buggify"
+	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
+	"ursula/core/stream"
+)
+
+// admitter takes commands through the steps of proposer.proposeTo without blocking. It refuses nothing: a command that
+// does not pass at once gets forward.ErrWaits, and proposeTo decides about it.
+type admitter struct {
+	proposer *proposer
+	memory   *memory
+	expiry   *expiry
+}
+
+// begin admits proposals for a group, and passes those that need not wait to submit. It has the contract of
+// forward.Node.BeginHere.
+func (a *admitter) begin(g *replica.Group, proposals []group.Proposal, reply group.Reply, submit func([]*group.Proposal, group.Reply) error) error {
+	in := &admission{Reply: reply, admitter: a, group: g, admitted: make([]*group.Proposal, 0, len(proposals))}
+	var waiting []stream.Name
+	for i := range proposals {
+		p := &proposals[i]
+		if slices.Contains(waiting, p.Command.Name) || !in.admit(p) {
+			p.Err, waiting = forward.ErrWaits, append(waiting, p.Command.Name)
+		}
+	}
+	if len(in.admitted) == 0 {
+		return forward.ErrWaits
+	}
+	a.proposer.journal.load(g.ID).Add(in.journalBytes())
+	err := submit(in.admitted, in)
+	if err != nil {
+		in.release()
+	}
+	return err
+}
+
+// expect plans the expiry of a stream that another node has created here: that is the leader's job.
+func (a *admitter) expect(c *stream.Command, r *stream.Result, err error) {
+	if err == nil && r.Info != nil {
+		a.expiry.expect(r.Info.Expiry, c.Now)
+	}
+}
+
+// admission holds admitted commands, which count against the memory and the journal until their outcomes are known.
+type admission struct {
+	group.Reply
+	*admitter
+	group    *replica.Group
+	admitted []*group.Proposal
+	bytes    int64 // of their data
+}
+
+func (in *admission) admit(p *group.Proposal) bool {
+	if buggify.Fail("node: a command cannot be proposed without waiting") || in.proposer.mustWait(in.group, p.Command) {
+		return false
+	}
+	size, err := in.memory.admit(p.Command)
+	if err != nil {
+		return false
+	}
+	in.proposer.stamp(p.Command)
+	in.admitted, in.bytes = append(in.admitted, p), in.bytes+size
+	return true
+}
+
+func (in *admission) journalBytes() int64 { return in.bytes + int64(len(in.admitted))*entryOverhead }
+
+func (in *admission) release() {
+	in.proposer.journal.load(in.group.ID).Add(-in.journalBytes())
+	in.memory.Release(in.bytes)
+	for _, p := range in.admitted {
+		in.proposer.stamped(p.Command.Op)
+	}
+}
+
+// Done implements group.Reply.
+func (in *admission) Done() {
+	in.release()
+	for _, p := range in.admitted {
+		in.expect(p.Command, &p.Result, p.Err)
+		in.proposer.conclude(p.Context, in.group, p.Command, &p.Result, p.Err)
+	}
+	in.Reply.Done()
+}
