@@ -51,8 +51,8 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 }
 
 // prepare fills in the append command c from the headers and the body of r. It reads the body into b, and c.Data then
-// points into b's buffer, so b must not be released while c is in use. It may block until the client has sent the body,
-// or until memory for the body is free.
+// points into b's buffer, so b must not be released while c is in use. Unless b is from arrivedBody, it may block until
+// the client has sent the body, or until memory for the body is free.
 func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) error {
 	if err := appendHeaders(c, r.Header); err != nil {
 		return err

@@ -22,14 +22,20 @@ func Ask(policy access.Policy, r *http.Request, op access.Operation, name string
 		conns.From(r.Context()).MarkRefused()
 		return grant, err
 	}
-	if grant.Client == "" {
-		grant.Client = fair.Anonymous(r.RemoteAddr)
-	}
-	if !conns.From(r.Context()).Charge(grant.Client) {
+	if !charge(r, &grant) {
 		grant.End()
 		return access.Grant{}, errConnections
 	}
 	return grant, nil
+}
+
+// charge fills in an empty Grant.Client, and counts the request's connection as that client's. It returns false if the
+// client may not have another connection.
+func charge(r *http.Request, grant *access.Grant) bool {
+	if grant.Client == "" {
+		grant.Client = fair.Anonymous(r.RemoteAddr)
+	}
+	return conns.From(r.Context()).Charge(grant.Client)
 }
 
 // ask is the part of Ask that consults the access policy. It is enough for further checks in a request that has already
@@ -65,6 +71,19 @@ type authorizer struct{ policy access.Policy }
 // ask is Ask with the authorizer's policy.
 func (a authorizer) ask(r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	return Ask(a.policy, r, op, name)
+}
+
+// try is ask for an event loop. It returns false, and has no effect, if ask would block or fail.
+func (a authorizer) try(r *http.Request, op access.Operation, name string) (access.Grant, bool) {
+	if conns.From(r.Context()).IsSpare() {
+		return access.Grant{}, false
+	}
+	grant, ok := access.TryAllow(a.policy, r, op, name)
+	if ok && !charge(r, &grant) {
+		grant.Cancel()
+		return access.Grant{}, false
+	}
+	return grant, ok
 }
 
 // granted asks the access policy whether the client may perform op on the stream t.name. If so, granted stores the

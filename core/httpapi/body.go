@@ -28,6 +28,8 @@ type body struct {
 	data []byte
 	mem  reservation
 
+	arrived []byte // what read takes instead of the request's Body; see arrivedBody
+
 	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before
 	// memory is reserved for a body above smallBody, appender.precheck tests whether the append is certain to fail.
 	//
@@ -42,6 +44,24 @@ func (p *bodyPool) newBody(client string) *body {
 	return &body{pool: p, mem: reservation{memory: p.memory, client: client}}
 }
 
+// arrivedBody returns the body of a request on an event loop, which has already received all of data. Its methods
+// return errWouldBlock instead of waiting for memory or decompressing.
+func (p *bodyPool) arrivedBody(client string, data []byte) body {
+	return body{pool: p, mem: reservation{memory: p.memory, client: client, noWait: true}, arrived: data}
+}
+
+// copyArrived copies the body out of the event loop's buffer.
+func (b *body) copyArrived(ctx context.Context, isGzip bool) error {
+	if isGzip || len(b.arrived) > smallBody {
+		return errWouldBlock
+	}
+	if err := b.mem.growTo(ctx, int64(len(b.arrived))); err != nil {
+		return err
+	}
+	b.data, b.arrived = append(b.pool.buffers.Get(len(b.arrived)), b.arrived...), nil
+	return nil
+}
+
 // read reads the whole body of r, up to limit bytes, and decompresses it. The caller
 // releases b, also after an error.
 func (b *body) read(r *http.Request, limit int64) error {
@@ -54,6 +74,9 @@ func (b *body) read(r *http.Request, limit int64) error {
 	isGzip, err := contentCoding(r.Header)
 	if err != nil {
 		return err
+	}
+	if b.arrived != nil {
+		return b.copyArrived(r.Context(), isGzip)
 	}
 	err = b.readFrom(r.Context(), r.Body, r.ContentLength, limit)
 	if b.mem.endTransfer() {

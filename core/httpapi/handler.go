@@ -175,7 +175,7 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read) {
 		return store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
 	}
-	if err := checkInputs(w, r, t); err != nil {
+	if err := checkInputs(w.Header(), r, t); err != nil {
 		r = refuseAfterAsk(r, err)
 	}
 	switch {

@@ -119,15 +119,15 @@ func lookUp(table []input, name string) int {
 //   - is malformed.
 //
 // Each handler still validates the values that it uses.
-func checkInputs(w http.ResponseWriter, r *http.Request, t target) error {
+func checkInputs(response http.Header, r *http.Request, t target) error {
 	on := routeOf(r, t)
 	if on == 0 {
 		return nil // the request gets 404 or 405
 	}
-	if err := checkHeaders(w.Header(), r.Header, on); err != nil {
+	if err := checkHeaders(response, r.Header, on); err != nil {
 		return err
 	}
-	if err := checkParameters(w.Header(), r.URL.RawQuery, on); err != nil {
+	if err := checkParameters(response, r.URL.RawQuery, on); err != nil {
 		return err
 	}
 	switch {

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -43,6 +44,7 @@ type reservation struct {
 	client     string    // the client whose memory use this counts towards (access.Grant.Client)
 	all, large int64     // bytes taken from memory.all and memory.large
 	isLarge    bool      // larger than smallBody
+	noWait     bool      // growTo returns errWouldBlock instead of waiting
 	transfer   *transfer // nil until the reservation exceeds freeBody
 }
 
@@ -61,6 +63,9 @@ type transfer struct {
 }
 
 var errEvicted = fmt.Errorf("%w: other requests needed the memory of this one", store.ErrUnavailable)
+
+// errWouldBlock makes an event loop pass a request to a goroutine. No client sees it.
+var errWouldBlock = errors.New("the request would block its event loop")
 
 // interrupter is an upload or download that another goroutine can abort, to free its memory. Interrupt must not block.
 type interrupter interface{ Interrupt() }
@@ -138,6 +143,9 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 	if claim.TryGrow(n) {
 		*has = wants
 		return nil
+	}
+	if s.noWait {
+		return errWouldBlock
 	}
 	err := s.whileWaiting(ctx, func(ctx context.Context) {
 		if s.memory.await(ctx, claim, n) {
@@ -233,7 +241,9 @@ func (s *reservation) markProgress(source any) {
 // endTransfer records that the request is no longer blocked on an upload or download. Until the next call of
 // markProgress, other requests cannot abort it to get its memory. endTransfer returns true if the request has already
 // been aborted in that way.
-func (s *reservation) endTransfer() (evicted bool) { return s.transfer != nil && s.transfer.reset(nil) }
+func (s *reservation) endTransfer() (evicted bool) {
+	return s.transfer != nil && !s.noWait && s.transfer.reset(nil) // a request that never waits is never evicted
+}
 
 // release returns all memory.
 func (s *reservation) release() {

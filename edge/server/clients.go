@@ -29,16 +29,20 @@ func (w writer) Create(ctx context.Context, c *stream.Command) (stream.Result, e
 	return w.Writer.Create(ctx, c)
 }
 
-// Append implements store.Writer. The offset after new data names the incarnation, unless it is a legacy one.
+// Append implements store.Writer.
 func (w writer) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
-	name, hasData := c.Name, len(c.Data) > 0
 	result, err := w.Writer.Append(ctx, c)
-	if err == nil && hasData && !result.Next.Legacy() {
-		w.reads.Changed(name, result.Next.Incarnation)
-	} else {
-		w.reads.Changed(name, 0)
-	}
+	reportAppend(w.reads, c, &result, err)
 	return result, err
+}
+
+// reportAppend reports an append to the reader. The offset after new data names the incarnation, unless it is a legacy one.
+func reportAppend(to *reads.Reader, c *stream.Command, result *stream.Result, err error) {
+	if err == nil && len(c.Data) > 0 && !result.Next.Legacy() {
+		to.Changed(c.Name, result.Next.Incarnation)
+	} else {
+		to.Changed(c.Name, 0)
+	}
 }
 
 // Change implements store.Writer.
@@ -58,6 +62,36 @@ func (w writer) Change(ctx context.Context, c *stream.Command) (stream.Result, e
 func (w writer) Delete(ctx context.Context, name stream.Name) error {
 	defer w.reads.Deleted(name)
 	return w.Writer.Delete(ctx, name)
+}
+
+// Appender is Writer for asynchronous appends.
+func (e *Edge) Appender(a store.Appender) store.Appender { return appender{a, e.Reads} }
+
+type appender struct {
+	store.Appender
+	reads *reads.Reader
+}
+
+// BeginAppends implements store.Appender.
+func (a appender) BeginAppends(appends []*store.Append) {
+	replies := make([]reportingReply, len(appends))
+	for i, each := range appends {
+		replies[i] = reportingReply{each.Reply, &each.Command, a.reads}
+		each.Reply = &replies[i]
+	}
+	a.Appender.BeginAppends(appends)
+}
+
+type reportingReply struct {
+	next    store.AppendReply
+	command *stream.Command
+	reads   *reads.Reader
+}
+
+// Appended implements store.AppendReply.
+func (r *reportingReply) Appended(result stream.Result, err error) {
+	reportAppend(r.reads, r.command, &result, err)
+	r.next.Appended(result, err)
 }
 
 // settingsHold is how long an edge trusts the settings of buckets after the last answer of a member.
@@ -88,4 +122,9 @@ func (p oncePublic) Allow(r *http.Request, op access.Operation, name string) (ac
 		err = errCutOff
 	}
 	return grant, err
+}
+
+// TryAllow implements access.Prompt.
+func (p oncePublic) TryAllow(r *http.Request, op access.Operation, name string) (access.Grant, bool) {
+	return access.TryAllow(p.Policy, r, op, name)
 }

@@ -109,12 +109,6 @@ func (t *Telemetry) instrument(o *Options) (err error) {
 // Handler answers scrapes in the Prometheus text format.
 func (t *Telemetry) Handler() http.Handler { return t.scrape }
 
-// Middleware counts and times what next answers, and begins the traces of some
-// requests. It leaves requests and answers alone.
-func (t *Telemetry) Middleware(next http.Handler) http.Handler {
-	return &measured{next: next, requests: t.requests, traces: t.traces}
-}
-
 // Tracer continues the traces that Middleware begins. It is nil if nothing is traced.
 func (t *Telemetry) Tracer() port.Tracer {
 	if t.traces == nil {

@@ -164,7 +164,7 @@ func (t *Telemetry) Hop(next http.Handler) http.Handler {
 	carried.sample, carried.ignoreParent = 0, false
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
-		answer := &answer{ResponseWriter: w}
+		answer := &measurement{ResponseWriter: w}
 		r, span := carried.begin(r, began)
 		defer func() { carried.finish(span, r, answer.status, time.Since(began), began) }()
 		next.ServeHTTP(answer, r)

@@ -16,6 +16,7 @@ import (
 	"ursula/control/placement"
 	"ursula/core/base/rpc"
 	"ursula/core/httpapi"
+	"ursula/core/httpapi/async"
 	"ursula/core/httpapi/control"
 	"ursula/core/httpapi/ports"
 	"ursula/core/httpapi/problem"
@@ -86,8 +87,13 @@ func (s *Server) openPublic() error {
 		return err
 	}
 	s.handler = httpapi.New(s.protocolOptions())
+	appender := s.node.Appender
+	if s.edge != nil {
+		appender = s.edge.Appender(appender)
+	}
 	s.public = s.ports().Public(ports.PublicOptions{
 		Handler: trusted.Handler(s.telemetry.Middleware(s.consoles.public.Under(console.Root, s.handler))),
+		Async:   func() async.Handler { return trusted.Async(s.telemetry.Async(s.handler.Async(appender))) },
 		TLS:     s.secure, Connections: s.maxConnections, HeaderBytes: int(c.Limits.HeaderBytes), Lean: c.HTTPFront != config.HTTPStandard,
 	})
 

@@ -96,7 +96,7 @@ func (h *Hangups) find(fd int32) *Hangup {
 type epoll struct {
 	fd     int
 	file   *os.File
-	events [64]unix.EpollEvent
+	events [128]unix.EpollEvent
 }
 
 func newEpoll() (*epoll, error) {
@@ -107,7 +107,7 @@ func newEpoll() (*epoll, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // or the runtime would not wait for it
 		return nil, os.NewSyscallError("fcntl", err)
 	}
-	return &epoll{fd: fd, file: os.NewFile(uintptr(fd), "hangups")}, nil
+	return &epoll{fd: fd, file: os.NewFile(uintptr(fd), "epoll")}, nil
 }
 
 func (e *epoll) add(w *Hangup) error {

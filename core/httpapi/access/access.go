@@ -67,12 +67,27 @@ type Policy interface {
 	// "bucket/path". Any error is, or wraps, one of the errors of this package.
 	//
 	// Allow must identify the client by r's headers and query only. Network addresses are of no use, because they
-	// change when a node proxies the request. Allow runs for every request, so it must not read the body, keep r, or
-	// block.
+	// change when a node proxies the request. Allow runs for every request, so it must not read the body or keep r. It
+	// may block only briefly, to verify a new credential.
 	//
 	// The decision is valid until the request ends, even if permissions change meanwhile. The exception is a read,
 	// which the policy may revoke while it runs (see Grant.Watch).
 	Allow(r *http.Request, op Operation, name string) (Grant, error)
+}
+
+// Prompt is a Policy that an event loop can ask.
+type Prompt interface {
+	// TryAllow returns the grant that Allow would return, if it can do so without blocking. Otherwise, or if Allow
+	// would refuse, it returns false and has no effect.
+	TryAllow(r *http.Request, op Operation, name string) (Grant, bool)
+}
+
+// TryAllow calls the policy's TryAllow. It returns false if the policy is not a Prompt.
+func TryAllow(p Policy, r *http.Request, op Operation, name string) (Grant, bool) {
+	if prompt, ok := p.(Prompt); ok {
+		return prompt.TryAllow(r, op, name)
+	}
+	return Grant{}, false
 }
 
 type furtherKey struct{}
@@ -97,6 +112,9 @@ type AllowAll struct{}
 // Allow implements Policy.
 func (AllowAll) Allow(*http.Request, Operation, string) (Grant, error) { return Grant{}, nil }
 
+// TryAllow implements Prompt.
+func (AllowAll) TryAllow(*http.Request, Operation, string) (Grant, bool) { return Grant{}, true }
+
 // Grant is a Policy's permission for one request. The zero value is the permission for a
 // request that needs no credential.
 type Grant struct {
@@ -104,6 +122,7 @@ type Grant struct {
 	Private bool      // the response depends on a credential: shared caches must not keep it
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
+	Refund  func()    // like Done, but also gives back its share of a rate limit; set only by TryAllow, and may be nil
 
 	// Client is the name under which the server counts this client's use of shared resources, such as memory. A policy
 	// leaves it empty if it does not know the client. httpapi.Ask then fills in a name based on the client's network
@@ -145,6 +164,16 @@ type Grant struct {
 func (g Grant) End() {
 	if g.Done != nil {
 		g.Done()
+	}
+}
+
+// Cancel replaces End for a request that will be passed to Allow after TryAllow, so that it counts only once against
+// its client's limits.
+func (g Grant) Cancel() {
+	if g.Refund != nil {
+		g.Refund()
+	} else {
+		g.End()
 	}
 }
 

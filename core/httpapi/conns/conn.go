@@ -31,6 +31,7 @@ type Conn struct {
 	client    atomic.Pointer[string] // name from the last call of Charge; nil before the first
 	state     atomic.Int64
 	lingering atomic.Bool
+	onClose   atomic.Pointer[func()]
 }
 
 // usedBonus makes a connection that has served a request look less idle than it is. The listener evicts the connection
@@ -67,8 +68,7 @@ func (c *Conn) CloseIdle() bool {
 	if state <= 0 || !c.lingering.Load() && c.hasUnread() || !c.state.CompareAndSwap(state, closed) {
 		return false
 	}
-	c.listener.remove(c)
-	_ = c.TCPConn.Close()
+	_ = c.release()
 	return true
 }
 
@@ -77,9 +77,24 @@ func (c *Conn) CloseNow() error {
 	if c.state.Swap(closed) == closed {
 		return nil
 	}
-	c.listener.remove(c)
-	return c.TCPConn.Close()
+	return c.release()
 }
+
+func (c *Conn) release() error {
+	c.listener.remove(c)
+	err := c.TCPConn.Close()
+	if notify := c.onClose.Load(); notify != nil && *notify != nil {
+		(*notify)()
+	}
+	return err
+}
+
+// OnClose sets a function that is called after the connection is closed, or removes it if notify is nil. It is for an
+// event loop, which has no blocked read that would fail when the listener evicts the connection. notify must not block.
+func (c *Conn) OnClose(notify func()) { c.onClose.Store(&notify) }
+
+// IsSpare reports whether the connection is above the limit, so that Charge may close others or fail. c may be nil.
+func (c *Conn) IsSpare() bool { return c != nil && c.spare.Load() }
 
 // lingerTime is how long the server keeps reading and discarding a client's bytes after Conn.Close, so that the client
 // gets no TCP reset.

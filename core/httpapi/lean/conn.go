@@ -4,144 +4,207 @@ import (
 	"bytes"
 	"context"
 	"net/http"
-	"runtime/debug"
 	"time"
 
 	"ursula/core/httpapi/conns"
 	"ursula/core/httpapi/writev"
 )
 
-// conn is a connection that this package serves itself, without net/http. Only the goroutine that serves the connection
-// may use its fields.
+// conn is a connection that this package serves itself, without net/http. Its methods run on its loop.
 type conn struct {
-	server   *Server
-	tcp      *conns.Conn
-	out      *writev.Conn // writes to tcp
-	input    input
-	request  request
-	body     body
-	response response
+	server *Server
+	loop   *loop
+	net    trackedConn
+
+	// Only the loop uses these fields.
+	state    state
+	key      uint32    // in loop.polled; 0 if the connection is not polled
+	readable bool      // the socket may have input
+	more     bool      // see socket.Event.More
+	deadline time.Time // of the wait for a request, or for its rest; zero if neither has begun
+	timer    *time.Timer
+	timerDue time.Time // zero unless the timer is running
+	pipeline pipeline
+
+	// While the state is lent, these belong to the other goroutine.
+	input   input
+	output  output
+	first   exchange // the current request, or the first of a pipeline
+	closing bool     // no further request is served
+
+	cancel context.CancelFunc // of the requests' context; nil before the first request
 }
 
-func newConn(s *Server, tcp *conns.Conn) *conn {
-	c := &conn{server: s, tcp: tcp, out: writev.New(tcp)}
-	c.response.conn = c
+type state uint8
+
+const (
+	waiting   state = iota // for input
+	submitted              // appends are in progress
+	lent                   // a goroutine serves a request, or makes a read or write that may block
+	ended                  // closed, or passed to net/http
+)
+
+// restWait is how long a loop waits for the rest of a request that has begun to arrive. That covers packets in transit,
+// and clients that write the head and the body separately. Slower requests go to a goroutine, where the limits on slow
+// clients apply.
+const restWait = 10 * time.Millisecond
+
+func newConn(l *loop, tracked trackedConn) *conn {
+	c := &conn{server: l.server, loop: l, net: tracked}
+	c.output.open(tracked)
+	c.input.open(tracked, c.output.conn.Direct(), l)
 	return c
 }
 
-// serve serves requests until one needs net/http, the client leaves or the server stops.
-func (c *conn) serve() {
-	ctx, cancel := context.WithCancel(c.server.ctx)
-	defer cancel()
-	defer c.server.forget(c)
-	if c.input.open(c.tcp, c.server) != nil || !c.await() {
+func (c *conn) onOpen() {
+	c.loop.watch(c)
+	c.advance()
+}
+
+func (c *conn) onInput(more bool) {
+	c.readable, c.more = true, c.more || more
+	if c.state == waiting {
+		c.advance()
+	}
+}
+
+func (c *conn) onTimer() {
+	if c.timerDue = (time.Time{}); c.state == waiting {
+		c.advance()
+	}
+}
+
+// onCompletion sends the responses that are ready. If the socket does not take them all, a goroutine sends the rest once
+// the last append has completed.
+func (c *conn) onCompletion() {
+	if c.state != submitted || !c.pipeline.respond(c) {
+		return
+	}
+	if c.output.tryFlush(&c.server.blocks) != nil {
+		c.closing = true
+	}
+	switch {
+	case !c.pipeline.isEmpty():
+	case c.output.isEmpty():
+		c.advance()
+	default:
+		c.lend(func() { c.closing = c.output.flush(&c.server.blocks) != nil || c.closing })
+	}
+}
+
+// advance starts the next request, or waits for it. No request is in progress.
+func (c *conn) advance() {
+	c.state = waiting
+	if c.closing {
 		c.end()
 		return
 	}
-	ctx = context.WithValue(ctx, http.LocalAddrContextKey, c.tcp.LocalAddr()) // as net/http does
-	c.request.start(writev.Context(conns.Context(ctx, c.tcp), c.out), c.tcp.RemoteAddr().String())
-	c.response.header = make(http.Header)
-	if c.serveRequests() {
+	if len(c.input.bytes()) == 0 {
+		c.net.MarkIdle(c.loop.now)
+		if c.server.isDraining() {
+			c.end()
+			return
+		}
+	}
+	if c.readable && c.input.canGrow() && len(c.input.bytes()) < maxHead+maxBody { // more holds a whole request
+		c.readable = !c.input.tryRead() || c.more
+	}
+	switch c.input.skipLineEnds(); {
+	case len(c.input.bytes()) == 0 && (c.input.err != nil || c.isOverdue()):
+		c.end()
+	case len(c.input.bytes()) == 0:
+		c.await(c.server.options.IdleTimeout)
+	case !c.net.MarkActive():
+		c.end()
+	default:
+		c.dispatch()
+	}
+}
+
+// dispatch decides who serves the request at the start of the input.
+func (c *conn) dispatch() {
+	if c.cancel == nil {
+		var ctx context.Context
+		ctx, c.cancel = context.WithCancel(c.server.ctx)
+		ctx = context.WithValue(ctx, http.LocalAddrContextKey, c.net.LocalAddr()) // as net/http does
+		c.first.conn = c
+		c.first.request.start(writev.Context(conns.Context(ctx, c.net), c.output.conn), c.net.RemoteAddr().String())
+	}
+	err := c.first.parse(c.input.bytes())
+	offer := err == nil && c.loop.handler != nil && c.first.isPost()
+	whole := err == nil && c.first.size() <= len(c.input.bytes())
+	if (err == errIncomplete || offer && !whole) && c.input.canGrow() && !c.isOverdue() {
+		c.await(restWait)
+		return
+	}
+	c.deadline = time.Time{}
+	switch {
+	case err != nil:
 		c.handOver()
-		return
-	}
-	c.end()
-}
-
-// serveRequests serves the connection's requests one after another. It returns true if it stopped at a request that
-// needs net/http, and false if the connection must be closed.
-func (c *conn) serveRequests() (fallback bool) {
-	for {
-		size, length, err := c.request.parse(c.input.bytes())
-		switch {
-		case err == errIncomplete && c.input.more():
-			continue
-		case err != nil:
-			return true
-		}
-		c.input.take(size)
-		if !c.handle(length) || !c.next() {
-			return false
-		}
+	case offer && whole && c.pipeline.prepare(c):
+		c.state = submitted
+	default:
+		c.state = lent
+		c.server.workers.serve(c)
 	}
 }
 
-// next waits for the next request, unless its first bytes have already arrived. Like net/http it skips the line ends
-// that old clients send after the body of a POST. It returns false if the connection must be closed.
-func (c *conn) next() bool {
-	limit := 0
-	if c.request.target.method == http.MethodPost {
-		limit = 4
+func (c *conn) isOverdue() bool { return !c.deadline.IsZero() && !c.loop.now.Before(c.deadline) }
+
+// await has advance called when there is input, or after at most limit. It never extends a wait that has begun.
+func (c *conn) await(limit time.Duration) {
+	if end := c.loop.now.Add(limit); c.deadline.IsZero() || end.Before(c.deadline) {
+		c.deadline = end
 	}
-	for len(c.input.bytes()) > 0 || c.await() {
-		n := lineEnds(c.input.bytes(), limit)
-		limit -= n
-		if c.input.take(n); len(c.input.bytes()) > 0 {
-			return true
-		}
+	switch deadline := c.deadline; {
+	case c.key == 0 || c.readable: // no event would report the input
+		c.lend(func() { c.input.await(deadline) })
+	case c.timer == nil:
+		c.timerDue = deadline
+		c.timer = time.AfterFunc(deadline.Sub(c.loop.now), func() { c.loop.post(message{kind: expired, conn: c}) })
+	case c.timerDue.IsZero() || c.timerDue.After(deadline): // an earlier timer is cheaper to let fire than to move
+		c.timerDue = deadline
+		c.timer.Reset(deadline.Sub(c.loop.now))
 	}
-	return false
 }
 
-// lineEnds counts the CRs and LFs at the beginning of data, up to limit.
-func lineEnds(data []byte, limit int) int {
-	return min(limit, len(data)-len(bytes.TrimLeft(data, "\r\n")))
+// lend runs work that may block on a new goroutine, and continues with advance.
+func (c *conn) lend(work func()) {
+	c.state = lent
+	go func() {
+		work()
+		c.loop.post(message{kind: returned, conn: c})
+	}()
 }
 
-// await waits for the first bytes of a request. It returns false if the connection must
-// be closed.
-func (c *conn) await() bool {
-	now := time.Now()
-	c.tcp.MarkIdle(now)
-	if c.server.isDraining() {
-		return false
-	}
-	return c.input.await(now) == nil && c.tcp.MarkActive()
-}
-
-// handle serves the parsed request, whose body has the given length. It reports whether another request may follow.
-func (c *conn) handle(length int) (ok bool) {
-	defer c.recovered()
-	r := &c.request.current
-	r.Body = c.body.open(&c.input, length)
-	r.ContentLength = int64(length)
-	c.response.start(r.Method)
-	c.server.options.Handler.ServeHTTP(&c.response, r)
-	return c.response.finish()
-}
-
-// recovered recovers from a handler's panic, and logs it unless it is http.ErrAbortHandler. It must be deferred. After
-// a panic, the server closes the connection.
-func (c *conn) recovered() {
-	reason := recover()
-	if reason == nil || reason == http.ErrAbortHandler {
-		return
-	}
-	c.server.log.Error("handler panicked", "remote", c.tcp.RemoteAddr().String(),
-		"panic", reason, "stack", string(debug.Stack()))
-}
-
-// dropBody discards the part of the body that the handler did not read. It reports whether it succeeded.
-func (c *conn) dropBody() bool {
-	if c.body.left == 0 {
-		return true
-	}
-	scratch := c.server.blocks.Get(blockSize)
-	defer c.server.blocks.Put(scratch)
-	return c.body.drop(scratch[:blockSize])
-}
-
-// handOver passes the connection to net/http, together with the bytes of the current request that were already read.
+// handOver passes the connection to net/http, together with the bytes that were already read.
 func (c *conn) handOver() {
-	rest := append([]byte(nil), c.input.bytes()...)
-	c.input.release()
-	if c.tcp.SetReadDeadline(time.Time{}) != nil || !c.server.fallback.offer(&replayed{c.tcp, rest}) {
-		c.end()
-	}
+	rest := bytes.Clone(c.input.bytes())
+	c.detach()
+	go func() {
+		defer c.server.forget(c)
+		if c.net.SetReadDeadline(time.Time{}) != nil || !c.server.fallback.offer(replay(c.net, rest)) {
+			_ = c.net.Close()
+		}
+	}()
 }
 
 // end closes the connection, unless it is already closed.
 func (c *conn) end() {
+	c.detach()
+	_ = c.net.Close()
+	c.server.forget(c)
+}
+
+// detach removes the connection from its loop.
+func (c *conn) detach() {
+	c.state = ended
+	c.loop.unwatch(c)
 	c.input.release()
-	_ = c.tcp.Close()
+	if c.timer != nil {
+		c.timer.Stop()
+	}
+	if c.cancel != nil {
+		c.cancel()
+	}
 }

@@ -1,6 +1,7 @@
 package lean
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"io"
@@ -126,8 +127,8 @@ func startReference(t testing.TB, h http.HandlerFunc) net.Addr {
 	return l.Addr()
 }
 
-// TestOnlyTCP: other connections are net/http's from the start.
-func TestOnlyTCP(t *testing.T) {
+// TestWithoutTCP: other connections are served, and handed over, like those of TCP.
+func TestWithoutTCP(t *testing.T) {
 	l, err := net.Listen("unix", t.TempDir()+"/socket")
 	if err != nil {
 		t.Fatal(err)
@@ -140,6 +141,8 @@ func TestOnlyTCP(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
+	_, _ = io.WriteString(conn, echoing("/1", "a")+chunked("/2", "b"))
+	(&client{t: t, in: bufio.NewReader(conn)}).expect("", "/1 a")
 	accepted, err := s.Fallback().Accept()
 	if err != nil {
 		t.Fatal(err)

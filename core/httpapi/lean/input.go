@@ -1,48 +1,49 @@
 package lean
 
 import (
+	"bytes"
+	"errors"
 	"io"
+	"os"
 	"syscall"
 	"time"
 
-	"ursula/core/base/buffer"
 	"ursula/core/base/socket"
-	"ursula/core/httpapi/conns"
-	"ursula/core/httpapi/pace"
+)
+
+// A large block holds the largest request of the fast path, or many pipelined ones, so that one read is enough. Most are
+// released in the same round. If a loop's connections hold maxLargeBlocks, further ones read into small blocks.
+const (
+	largeBlockSize = 128 << 10
+	maxLargeBlocks = 64
 )
 
 // input buffers the bytes that arrive on a connection. It takes a buffer (in.block) from the pool when the kernel
 // reports bytes to read. It puts the buffer back once all bytes are consumed, so an idle connection holds no buffer.
 type input struct {
-	conn     *conns.Conn
-	raw      syscall.RawConn
-	blocks   *buffer.Pool
-	timeout  time.Duration // idle timeout; the actual wait may be up to a quarter longer
-	pacer    *pace.Pacer   // sets the deadlines for reading request bodies
-	deadline time.Time     // idle deadline that is set on conn; zero if there is none
+	conn trackedConn
+	raw  syscall.RawConn // nil without a socket
+	loop *loop
 
-	block      []byte // nil, or blockSize bytes
-	start, end int    // block[start:end] holds the unconsumed bytes
-	err        error  // of the last attempt to read
+	block      []byte
+	start, end int   // block[start:end] holds the unconsumed bytes
+	err        error // why no more bytes will arrive; io.EOF if the client has closed its side
+	lineEnds   int   // how many more CRs and LFs skipLineEnds may skip
 
-	wait, try func(fd uintptr) bool // callbacks for in.raw.Read, stored to avoid an allocation per call
+	try     func(fd uintptr) // bound once, to save an allocation for each read
+	drained bool             // the last read did not fill the block
 }
 
-func (in *input) open(conn *conns.Conn, s *Server) (err error) {
-	in.conn, in.blocks, in.timeout, in.pacer = conn, &s.blocks, s.options.IdleTimeout, s.options.Pacer
-	in.wait = in.receive
-	in.try = func(fd uintptr) bool { in.receive(fd); return true }
-	in.raw, err = conn.SyscallConn()
-	return err
+func (in *input) open(conn trackedConn, raw syscall.RawConn, l *loop) {
+	in.conn, in.raw, in.loop = conn, raw, l
+	in.try = func(fd uintptr) { in.receive(fd) }
 }
+
+// preload begins the input with bytes that net/http has read. They are fewer than largeBlockSize.
+func (in *input) preload(data []byte) { in.block, in.end = data, len(data) }
 
 // bytes returns the unconsumed bytes. They are valid until the next call of any method.
-func (in *input) bytes() []byte {
-	if in.block == nil {
-		return nil
-	}
-	return in.block[in.start:in.end]
-}
+func (in *input) bytes() []byte { return in.block[in.start:in.end] }
 
 // take consumes the first n bytes.
 func (in *input) take(n int) {
@@ -52,79 +53,93 @@ func (in *input) take(n int) {
 	}
 }
 
+// takeRequest consumes the first n bytes of a request.
+func (in *input) takeRequest(n int, post bool) {
+	if in.lineEnds = 0; post {
+		in.lineEnds = 4
+	}
+	in.take(n)
+}
+
+// skipLineEnds skips the line ends that old clients send after the body of a POST, as net/http does.
+func (in *input) skipLineEnds() {
+	if data := in.bytes(); len(data) > 0 && data[0] <= '\r' {
+		n := min(in.lineEnds, len(data)-len(bytes.TrimLeft(data, "\r\n")))
+		in.lineEnds -= n
+		in.take(n)
+	}
+}
+
 func (in *input) release() {
-	in.blocks.Put(in.block)
+	if len(in.block) == largeBlockSize {
+		in.loop.largeBlocks.Add(-1)
+	}
+	in.loop.server.blocks.Put(in.block)
 	in.block, in.start, in.end = nil, 0, 0
 }
 
-// await waits for bytes. It returns io.EOF if the client has closed its side.
-func (in *input) await(now time.Time) error {
-	if err := in.arm(now); err != nil {
-		return err
-	}
-	in.err = nil
-	if err := in.raw.Read(in.wait); err != nil {
-		return err
-	}
-	return in.err
+// canGrow reports whether more bytes may arrive and would fit.
+func (in *input) canGrow() bool {
+	return in.err == nil && (in.block == nil || in.end-in.start < len(in.block))
 }
 
-// more adds bytes that have already arrived on the socket to the buffer, without waiting. It reports whether it got
-// any.
-func (in *input) more() bool {
-	before := in.end - in.start
-	if before == blockSize {
-		return false
-	}
-	in.err = nil
-	err := in.raw.Read(in.try)
-	return err == nil && in.err == nil && in.end-in.start > before
-}
-
-// receive makes one non-blocking read from the socket into the free space of in.block. It returns false if the socket
-// has no bytes yet.
-func (in *input) receive(fd uintptr) bool {
+// grow returns the free space of the block, and takes a block if there is none.
+func (in *input) grow() []byte {
 	if in.block == nil {
-		in.block = in.blocks.Get(blockSize)[:blockSize]
+		size := blockSize
+		if in.raw != nil && in.loop.largeBlocks.Load() < maxLargeBlocks { // other connections hold a block while they wait
+			in.loop.largeBlocks.Add(1)
+			size = largeBlockSize
+		}
+		in.block = in.loop.server.blocks.Get(size)[:size]
 	}
-	in.compact()
-	n, err := socket.Read(fd, in.block[in.end:])
+	if in.start > 0 {
+		in.end = copy(in.block, in.bytes())
+		in.start = 0
+	}
+	return in.block[in.end:]
+}
+
+// tryRead makes one read that does not block. It reports whether that has drained the socket.
+func (in *input) tryRead() (drained bool) {
+	if err := in.raw.Control(in.try); err != nil {
+		in.err = err
+	}
+	return in.drained
+}
+
+// receive reads from the socket. It returns false if the socket has no input yet.
+func (in *input) receive(fd uintptr) bool {
+	free := in.grow()
+	n, err := socket.Read(fd, free)
 	switch {
 	case err == syscall.EAGAIN:
-		in.take(0)
-		return false
 	case err != nil:
 		in.err = err
 	case n == 0:
 		in.err = io.EOF
 	}
-	in.end += n
+	in.end, in.drained = in.end+n, n < len(free)
 	in.take(0)
-	return true
+	return err != syscall.EAGAIN
 }
 
-func (in *input) compact() {
-	if in.start > 0 {
-		in.end = copy(in.block, in.block[in.start:in.end])
-		in.start = 0
+// await blocks until it has read some input, or until the deadline.
+func (in *input) await(deadline time.Time) {
+	err := in.conn.SetReadDeadline(deadline)
+	switch {
+	case err != nil:
+	case in.raw != nil:
+		err = in.raw.Read(in.receive)
+	default:
+		var n int
+		n, err = in.conn.Read(in.grow())
+		in.end += n
+		in.take(0)
 	}
-}
-
-// arm ensures that the read deadline is at least in.timeout in the future. When it has to move the deadline, it adds a
-// quarter of the timeout, so that most later calls find the deadline late enough and leave it alone.
-func (in *input) arm(now time.Time) error {
-	if in.deadline.Sub(now) >= in.timeout {
-		return nil
+	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) {
+		in.err = err
 	}
-	in.deadline = now.Add(in.timeout + in.timeout/4)
-	return in.conn.SetReadDeadline(in.deadline)
-}
-
-// setBodyDeadline sets the connection's read deadline while a request body is read. It clears in.deadline, so that the
-// next wait for a request sets the idle deadline again.
-func (in *input) setBodyDeadline(deadline time.Time) {
-	in.deadline = time.Time{}
-	_ = in.conn.SetReadDeadline(deadline)
 }
 
 // read copies buffered bytes into p and consumes them. It does not read from the connection.

@@ -10,8 +10,8 @@ import (
 
 // Limits on the requests that this package serves itself. A request that exceeds any of them goes to net/http.
 const (
-	maxHead   = blockSize // bytes of request line and header fields
-	maxFields = 32
+	maxHead   = 8 << 10 // bytes of request line and header fields; net/http accepts as many at the lowest --max-header-bytes
+	maxFields = 64
 	maxBody   = 64 << 10
 )
 

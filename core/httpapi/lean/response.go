@@ -21,6 +21,9 @@ type response struct {
 	header http.Header
 	noBody bool // the request was a HEAD
 
+	queued   bool // it is written on the loop, and so goes to the connection's output
+	followed bool // a later request of the connection has already been submitted, and needs its response too
+
 	status   int    // 0 before WriteHeader
 	head     []byte // the status line and headers encoded so far
 	body     []byte // the body bytes that are buffered and not yet sent
@@ -36,9 +39,11 @@ type response struct {
 }
 
 // start prepares for a request.
-func (w *response) start(method string) {
-	clear(w.header)
-	*w = response{conn: w.conn, header: w.header, noBody: method == http.MethodHead, declared: unknown}
+func (w *response) start(x *exchange) {
+	if clear(w.header); w.header == nil {
+		w.header = make(http.Header)
+	}
+	*w = response{conn: x.conn, header: w.header, noBody: x.request.target.method == http.MethodHead, declared: unknown}
 }
 
 // Header returns the header fields of the response.
@@ -113,7 +118,7 @@ func (w *response) SetReadDeadline(time.Time) error { return http.ErrNotSupporte
 
 // SetWriteDeadline sets a deadline for later writes. Independently of this deadline, a write also fails if the client
 // reads too slowly (see package pace).
-func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.out.SetWriteDeadline(t) }
+func (w *response) SetWriteDeadline(t time.Time) error { return w.conn.output.conn.SetWriteDeadline(t) }
 
 // finish completes the response when the handler has returned. It reports whether another
 // request may follow.
@@ -129,7 +134,7 @@ func (w *response) finish() bool {
 	if w.declared > w.written && !w.noBody && allowsBody(w.status) {
 		w.closeAfter = true // the body is shorter than declared, so the client would wait for the rest
 	}
-	return w.err == nil && !w.closeAfter && w.conn.dropBody()
+	return w.err == nil && !w.closeAfter
 }
 
 // allowsBody reports whether a response with this status has a body.
@@ -320,17 +325,25 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 // finishHead decides whether to close the connection after this response, and then completes the response headers. p
 // holds the body bytes that follow w.body, which encodeRest may need to detect the content type.
 func (w *response) finishHead(p []byte) {
-	w.closeAfter = w.closeAfter || w.conn.body.isBroken() || w.conn.server.isDraining()
+	w.closeAfter = w.closeAfter || w.conn.first.body.isBroken() || w.conn.server.isDraining() && !w.followed
 	w.encodeRest(p)
 }
 
-// write writes the given byte slices to the connection. It does nothing after an error.
+// write writes the given byte slices to the connection. It does nothing after an error, or after a response that has
+// ended the connection.
 func (w *response) write(head []byte, parts ...[]byte) {
-	if w.err != nil {
+	if w.err != nil || w.conn.closing {
+		return
+	}
+	if w.queued {
+		w.conn.output.queue(&w.conn.server.blocks, head)
+		for _, part := range parts {
+			w.conn.output.queue(&w.conn.server.blocks, part)
+		}
 		return
 	}
 	if len(parts) == 0 {
-		_, w.err = w.conn.out.Write(head)
+		_, w.err = w.conn.output.conn.Write(head)
 		return
 	}
 	all := make(net.Buffers, 0, len(parts)+1)
@@ -339,7 +352,7 @@ func (w *response) write(head []byte, parts ...[]byte) {
 			all = append(all, part)
 		}
 	}
-	_, w.err = all.WriteTo(w.conn.out)
+	_, w.err = all.WriteTo(w.conn.output.conn)
 }
 
 // release returns the buffers of the response's headers and body to the server's pool.

@@ -3,15 +3,16 @@ package lean
 import (
 	"cmp"
 	"context"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"ursula/core/base/buffer"
+	"ursula/core/httpapi/async"
 	"ursula/core/httpapi/conns"
 	"ursula/core/httpapi/pace"
 )
@@ -19,6 +20,10 @@ import (
 // Options configure a Server. Handler is required.
 type Options struct {
 	Handler http.Handler
+
+	// Async is called once for each event loop. The loop offers each POST to the handler that it returns, and Handler
+	// serves those that are declined. If Async is nil, Handler serves all requests.
+	Async func() async.Handler
 
 	// IdleTimeout is how long a connection may wait for a request before it is closed. The actual wait may be up to 25%
 	// longer. Zero means DefaultIdleTimeout.
@@ -40,6 +45,8 @@ type Server struct {
 	fallback *fallback
 	blocks   buffer.Pool
 	date     date
+	loops    []*loop
+	workers  workers
 
 	ctx      context.Context // parent of every connection's context; Close cancels it
 	cancel   context.CancelFunc
@@ -47,12 +54,17 @@ type Server struct {
 
 	mu    sync.Mutex
 	conns map[*conn]struct{}
+	next  int           // index of the loop that gets the next connection
 	empty chan struct{} // created by Shutdown; closed when no connection is left
 }
 
 // blockSize is the size of this package's pooled buffers. One buffer is enough for the headers and small body of a
 // typical request, or for a response that is sent with one write.
 const blockSize = 4 << 10
+
+// coresPerLoop sets the number of event loops. A loop does about half of the work of an append, and leaves the rest to
+// Raft and the journal. More loops would only make rounds smaller.
+const coresPerLoop = 2
 
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
 const DefaultIdleTimeout = 2 * time.Minute
@@ -70,6 +82,10 @@ func New(l *conns.Listener, options Options) *Server {
 		conns:    make(map[*conn]struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.workers.idle = make(chan *conn)
+	for range (runtime.GOMAXPROCS(0) + coresPerLoop - 1) / coresPerLoop {
+		s.loops = append(s.loops, newLoop(s))
+	}
 	return s
 }
 
@@ -81,6 +97,11 @@ func (s *Server) Fallback() net.Listener { return s.fallback }
 // Serve accepts connections until Shutdown or Close, and returns
 // http.ErrServerClosed then.
 func (s *Server) Serve() error {
+	_, sockets := s.listener.Listener.(*net.TCPListener)
+	for _, l := range s.loops {
+		l.start(sockets)
+	}
+	defer func() { go s.stopLoops() }()
 	for {
 		conn, err := s.listener.Accept()
 		switch {
@@ -94,24 +115,40 @@ func (s *Server) Serve() error {
 	}
 }
 
-// admit starts the goroutine that serves a new connection. It passes a connection that is not TCP to net/http.
-func (s *Server) admit(conn net.Conn) {
-	tcp, ok := conn.(*conns.Conn)
-	if !ok {
-		go s.offer(conn)
-		return
+// stopLoops stops the loops when the last connection has ended.
+func (s *Server) stopLoops() {
+	_ = s.stop()
+	<-s.drain()
+	for _, l := range s.loops {
+		l.post(message{kind: stopped})
 	}
-	c := newConn(s, tcp)
-	s.mu.Lock()
-	s.conns[c] = struct{}{}
-	s.mu.Unlock()
-	go c.serve()
+	close(s.workers.idle)
 }
 
-func (s *Server) offer(conn net.Conn) {
-	if !s.fallback.offer(conn) {
-		_ = conn.Close()
+// admit passes a new connection to a loop.
+func (s *Server) admit(accepted net.Conn) {
+	tracked, ok := accepted.(trackedConn)
+	if !ok {
+		tracked = &plainConn{Conn: accepted}
 	}
+	if c := s.register(tracked); c != nil {
+		c.loop.post(message{kind: opened, conn: c})
+	} else {
+		_ = tracked.Close()
+	}
+}
+
+// register assigns a connection to the next loop. It returns nil if the server is draining.
+func (s *Server) register(tracked trackedConn) *conn {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isDraining() {
+		return nil
+	}
+	s.next = (s.next + 1) % len(s.loops)
+	c := newConn(s.loops[s.next], tracked)
+	s.conns[c] = struct{}{}
+	return c
 }
 
 func (s *Server) isDraining() bool { return s.draining.Load() }
@@ -153,7 +190,7 @@ func (s *Server) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		_ = c.tcp.CloseNow()
+		_ = c.net.CloseNow()
 	}
 	return err
 }
@@ -171,7 +208,7 @@ func (s *Server) drain() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		c.tcp.CloseIdle()
+		c.net.CloseIdle()
 	}
 	if s.empty == nil {
 		s.empty = make(chan struct{})
@@ -180,79 +217,3 @@ func (s *Server) drain() <-chan struct{} {
 	s.signalIfEmpty()
 	return empty
 }
-
-// replayed is a connection that is handed to net/http after this package has already read some bytes from it. Read
-// returns those bytes (rest) first. All other methods are those of the TCP connection, so writev and sendfile still
-// work. Do not read through SyscallConn or File, because that would skip rest.
-type replayed struct {
-	*conns.Conn
-	rest []byte
-}
-
-// NetConn returns the wrapped connection. The function conns.Of uses it to find the *conns.Conn.
-func (h *replayed) NetConn() net.Conn { return h.Conn }
-
-// Read implements net.Conn.
-func (h *replayed) Read(p []byte) (int, error) {
-	if len(h.rest) == 0 {
-		return h.Conn.Read(p)
-	}
-	n := copy(p, h.rest)
-	if h.rest = h.rest[n:]; len(h.rest) == 0 {
-		h.rest = nil
-	}
-	return n, nil
-}
-
-// WriteTo implements io.WriterTo.
-func (h *replayed) WriteTo(w io.Writer) (int64, error) {
-	rest := h.rest
-	h.rest = nil
-	n, err := w.Write(rest)
-	if err != nil {
-		return int64(n), err
-	}
-	more, err := h.Conn.WriteTo(w)
-	return int64(n) + more, err
-}
-
-// fallback is a listener through which a Server passes connections to net/http.
-type fallback struct {
-	addr   net.Addr
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func newFallback(addr net.Addr) *fallback {
-	return &fallback{addr: addr, conns: make(chan net.Conn), closed: make(chan struct{})}
-}
-
-// offer blocks until Accept takes conn. It returns false if the listener is closed.
-func (f *fallback) offer(conn net.Conn) bool {
-	select {
-	case f.conns <- conn:
-		return true
-	case <-f.closed:
-		return false
-	}
-}
-
-// Accept returns the next connection, or net.ErrClosed.
-func (f *fallback) Accept() (net.Conn, error) {
-	select {
-	case conn := <-f.conns:
-		return conn, nil
-	case <-f.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close makes pending and later calls of Accept and fallback.offer fail.
-func (f *fallback) Close() error {
-	f.once.Do(func() { close(f.closed) })
-	return nil
-}
-
-// Addr returns the address of the server's listener.
-func (f *fallback) Addr() net.Addr { return f.addr }

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ursula/core/httpapi"
+	"ursula/core/httpapi/async"
 	"ursula/core/httpapi/conns"
 	"ursula/core/httpapi/lean"
 	"ursula/core/httpapi/pace"
@@ -106,8 +107,9 @@ func tooManyConnections() []byte {
 // PublicOptions configure the port for clients.
 type PublicOptions struct {
 	Handler     http.Handler
-	TLS         *tls.Config // nil for plain TCP
-	Connections func() int  // returns the current limit on open connections
+	Async       func() async.Handler // see lean.Options.Async
+	TLS         *tls.Config          // nil for plain TCP
+	Connections func() int           // returns the current limit on open connections
 	HeaderBytes int
 	Lean        bool // serve small requests with package lean, unless there is TLS
 }
@@ -162,7 +164,8 @@ func (p *Public) Open(address string) (string, error) {
 	p.listener.Store(limited)
 	var l net.Listener = limited
 	if o.Lean && o.TLS == nil {
-		p.front = lean.New(limited, lean.Options{Handler: o.Handler, Pacer: p.pacer, Log: p.ports.Log})
+		p.front = lean.New(limited, lean.Options{Handler: o.Handler, Async: o.Async, Pacer: p.pacer, Log: p.ports.Log})
+		p.Server.Handler = p.front.Reclaim(p.Server.Handler)
 		go func() {
 			if err := p.front.Serve(); !errors.Is(err, http.ErrServerClosed) {
 				p.ports.Fail(fmt.Errorf("serve %s: %w", raw.Addr(), err))

@@ -16,6 +16,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"ursula/core/httpapi/async"
 )
 
 // Trusted lists the networks of the proxies that the operator trusts.
@@ -46,12 +48,34 @@ func (t Trusted) Handler(next http.Handler) http.Handler {
 	if len(t) == 0 {
 		return next
 	}
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if peer, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && t.contains(peer.Addr()) {
-			r = t.original(r)
-		}
-		next.ServeHTTP(w, r)
-	})
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(w, t.restore(r)) })
+}
+
+// Async is Handler for an event loop.
+func (t Trusted) Async(next async.Handler) async.Handler {
+	if len(t) == 0 {
+		return next
+	}
+	return restoring{next, t}
+}
+
+type restoring struct {
+	async.Handler
+	trusted Trusted
+}
+
+// Prepare implements async.Handler.
+func (h restoring) Prepare(response http.Header, r async.Request) async.Responder {
+	r.HTTP = h.trusted.restore(r.HTTP)
+	return h.Handler.Prepare(response, r)
+}
+
+// restore returns the client's original request if r comes from a trusted proxy, and otherwise r.
+func (t Trusted) restore(r *http.Request) *http.Request {
+	if peer, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && t.contains(peer.Addr()) {
+		return t.original(r)
+	}
+	return r
 }
 
 func (t Trusted) contains(address netip.Addr) bool {
@@ -72,7 +96,10 @@ func (t Trusted) original(r *http.Request) *http.Request {
 		target.Scheme = from.scheme
 		original.URL = &target
 	}
-	if u, err := url.Parse("//" + from.host); err == nil && from.host != "" && u.Host == from.host {
+	if from.host == "" {
+		return original
+	}
+	if u, err := url.Parse("//" + from.host); err == nil && u.Host == from.host {
 		original.Host = from.host
 	}
 	return original

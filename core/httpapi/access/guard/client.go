@@ -25,6 +25,11 @@ type client struct {
 
 func (c *client) expired(now time.Time) bool { return !c.until.IsZero() && !now.Before(c.until) }
 
+// grant returns what all grants for the client's credential have in common.
+func (c *client) grant() access.Grant {
+	return access.Grant{Client: c.name, Until: c.until, Private: true, Signed: c.grants.Signed(), Subscriptions: c.grants.Subscriptions()}
+}
+
 // client builds the client value for a principal: it looks up which permissions and which limits the current rules give
 // to the principal. Pass nil for a client without a credential.
 func (s *state) client(p *policy.Principal) *client {

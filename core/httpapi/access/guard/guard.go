@@ -102,7 +102,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		if who, err = g.identify(s, r); err != nil {
 			return access.Grant{}, g.refusals.record("", op, name, err)
 		}
-		grant = access.Grant{Until: who.until, Private: true, Signed: who.grants.Signed(), Subscriptions: who.grants.Subscriptions()}
+		grant = who.grant()
 		read.credential, read.until = access.Credential(r), who.until
 		if err = who.grants.Decide(op, name); errors.Is(err, access.ErrHidden) && g.isVisibleToAll(s, op, name) {
 			err = access.ErrDenied
@@ -127,6 +127,27 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		g.grantFollowing(&grant, s, who, read, acquired)
 	}
 	return grant, nil
+}
+
+// TryAllow implements access.Prompt, for single appends of clients that are in the cache.
+func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string) (access.Grant, bool) {
+	if op != access.Append || r.Method != http.MethodPost || isTransactionPart(r, name) {
+		return access.Grant{}, false
+	}
+	now, hash := g.options.Now(), hashOf(access.Credential(r))
+	who := g.state.Load().known.find(&hash)
+	if who == nil || who.expired(now) || who.grants.Decide(op, name) != nil {
+		return access.Grant{}, false
+	}
+	acquired, err := g.budgets.acquire(who.accounts, name, func() time.Time { return now })
+	if err != nil {
+		return access.Grant{}, false
+	}
+	grant := who.grant()
+	if len(acquired) > 0 {
+		grant.Done, grant.Refund = acquired.release, func() { acquired.refund(now) }
+	}
+	return grant, true
 }
 
 // grantFollowing completes the grant for a request that follows many streams on one SSE connection. The request selects

@@ -1,0 +1,117 @@
+package httpapi
+
+import (
+	"net/http"
+	"sync"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/async"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Async returns the handler for one event loop. It passes appends to the given Appender, which must write to the same
+// streams as Options.Writer.
+//
+// It takes the same steps as ServeHTTP. If one of them fails or would block, it declines the request, and leaves the
+// error or the wait to ServeHTTP.
+func (h *Handler) Async(to store.Appender) async.Handler { return &asyncAppender{handler: h, to: to} }
+
+// asyncAppender serves the appends of one event loop.
+type asyncAppender struct {
+	handler  *Handler
+	to       store.Appender
+	prepared []*store.Append // since the last Submit
+	free     sync.Pool       // of *asyncAppend
+}
+
+// asyncAppend is an append between Prepare and Respond.
+type asyncAppend struct {
+	store.Append
+	appender   *asyncAppender
+	request    *http.Request
+	completion async.Completion
+	grant      access.Grant
+	body       body
+	result     stream.Result
+	err        error
+}
+
+// Prepare implements async.Handler.
+func (a *asyncAppender) Prepare(response http.Header, request async.Request) async.Responder {
+	h, r := a.handler, request.HTTP
+	t, err := parseTarget(r.URL)
+	if err != nil || routeOf(r, t) != appendStream || h.writeOrigins.check(r) != nil || checkInputs(response, r, t) != nil || !h.tracker.enter() {
+		return nil
+	}
+	p, ok := a.free.Get().(*asyncAppend)
+	if !ok {
+		p = new(asyncAppend)
+	}
+	p.appender, p.request, p.completion = a, r, request.Completion
+	p.Context, p.Follows, p.Reply = r.Context(), request.Pipelined, p
+	if !p.prepare(t.name, request.Body) {
+		p.release()
+		return nil
+	}
+	h.setCommon(response, r)
+	advertisePath(response, t)
+	a.prepared = append(a.prepared, &p.Append)
+	return p
+}
+
+// prepare authorizes the append and builds its command. If it returns false, the append holds no grant and no memory.
+func (p *asyncAppend) prepare(name stream.Name, data []byte) (ok bool) {
+	appends := p.appender.handler.appends
+	if p.grant, ok = appends.auth.try(p.request, access.Append, string(name)); !ok {
+		return false
+	}
+	p.Command.Op, p.Command.Name = stream.OpAppend, name
+	p.body = appends.bodies.arrivedBody(p.grant.Client, data)
+	if appends.prepare(&p.Command, &p.body, p.request) != nil {
+		p.body.release(true)
+		p.grant.Cancel()
+		return false
+	}
+	return true
+}
+
+// Submit implements async.Handler.
+func (a *asyncAppender) Submit() {
+	if len(a.prepared) > 0 {
+		a.to.BeginAppends(a.prepared)
+		clear(a.prepared)
+		a.prepared = a.prepared[:0]
+	}
+}
+
+// Appended implements store.AppendReply.
+func (p *asyncAppend) Appended(result stream.Result, err error) {
+	p.result, p.err = result, err
+	if err != nil || !isLateDuplicate(&p.Command, &p.result) {
+		p.completion.Complete()
+		return
+	}
+	go func() {
+		p.appender.handler.appends.alignDuplicate(p.Context, &p.Command, &p.result)
+		p.completion.Complete()
+	}()
+}
+
+// Respond implements async.Responder.
+func (p *asyncAppend) Respond(w http.ResponseWriter) {
+	defer p.release()
+	defer p.grant.End()
+	p.body.release(p.err == nil)
+	p.appender.handler.appends.respond(w, p.request, &p.Command, &p.result, p.err)
+}
+
+// release ends the request. After an error p is not reused, because its command may still be in progress.
+func (p *asyncAppend) release() {
+	a := p.appender
+	a.handler.tracker.leave()
+	if p.err == nil {
+		*p = asyncAppend{}
+		a.free.Put(p)
+	}
+}

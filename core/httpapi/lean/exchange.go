@@ -1,0 +1,79 @@
+package lean
+
+import (
+	"net/http"
+	"runtime/debug"
+
+	"ursula/core/httpapi/async"
+)
+
+// exchange is a request with its response.
+type exchange struct {
+	conn         *conn
+	request      request
+	head, length int // sizes of the request's head and body
+	body         body
+	response     response
+
+	responder async.Responder // nil unless the loop's handler has the request
+	completed bool
+}
+
+// parse parses the head at the beginning of data. The errors are those of request.parse.
+func (x *exchange) parse(data []byte) (err error) {
+	x.head, x.length, err = x.request.parse(data)
+	x.request.current.ContentLength = int64(x.length)
+	return err
+}
+
+func (x *exchange) size() int    { return x.head + x.length }
+func (x *exchange) isPost() bool { return x.request.target.method == http.MethodPost }
+
+// serve passes the request at the start of the input to Options.Handler, and sends the response. It may block. It reports
+// whether another request may follow.
+func (x *exchange) serve() (ok bool) {
+	defer x.recovered()
+	c, r := x.conn, &x.request.current
+	c.input.takeRequest(x.head, x.isPost())
+	r.Body = x.body.open(&c.input, x.length)
+	x.response.start(x)
+	c.server.options.Handler.ServeHTTP(&x.response, r)
+	return x.response.finish() && x.body.drop()
+}
+
+// prepare offers the request at the start of the input to the loop's handler, and consumes it unless that declines.
+func (x *exchange) prepare(pipelined bool) (ok bool) {
+	defer x.recovered()
+	c := x.conn
+	x.response.start(x)
+	x.responder = c.loop.handler.Prepare(x.response.header, async.Request{
+		HTTP: &x.request.current, Body: c.input.bytes()[x.head:x.size()], Pipelined: pipelined, Completion: x,
+	})
+	if x.responder != nil {
+		c.input.takeRequest(x.size(), true)
+	}
+	return x.responder != nil
+}
+
+// Complete implements async.Completion.
+func (x *exchange) Complete() { x.conn.loop.post(message{kind: completed, conn: x.conn, exchange: x}) }
+
+// respond adds the response of a completed request to the output. It reports whether another response may follow.
+func (x *exchange) respond(last bool) (ok bool) {
+	defer x.recovered()
+	responder := x.responder
+	x.responder, x.completed = nil, false
+	x.response.queued, x.response.followed = true, !last
+	responder.Respond(&x.response)
+	return x.response.finish()
+}
+
+// recovered recovers from a handler's panic, and logs it unless it is http.ErrAbortHandler. It must be deferred.
+func (x *exchange) recovered() {
+	reason := recover()
+	if reason == nil || reason == http.ErrAbortHandler {
+		return
+	}
+	x.conn.server.log.Error("handler panicked", "remote", x.conn.net.RemoteAddr().String(),
+		"panic", reason, "stack", string(debug.Stack()))
+}

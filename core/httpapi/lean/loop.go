@@ -1,0 +1,125 @@
+package lean
+
+import (
+	"errors"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/buggify"
+	"ursula/core/base/socket"
+	"ursula/core/httpapi/async"
+)
+
+// loop is an event loop. In each round it reads the sockets with new input, submits their appends together, and writes
+// the responses of those that have completed. Other goroutines use only its mailbox and largeBlocks.
+type loop struct {
+	mailbox
+	server  *Server
+	handler async.Handler // nil if Options.Async is
+
+	polled  map[uint32]*conn // by the key of their events
+	lastKey uint32
+	now     time.Time // when the round began
+
+	largeBlocks atomic.Int32 // held by its connections; see input.grow
+	pipelined   int          // requests in progress that follow another one on their connection
+	exchanges   sync.Pool    // of *exchange, for those requests
+}
+
+func newLoop(s *Server) *loop {
+	l := &loop{server: s, polled: make(map[uint32]*conn), mailbox: mailbox{wake: make(chan struct{}, 1)}}
+	if s.options.Async != nil {
+		l.handler = s.options.Async()
+	}
+	return l
+}
+
+// start starts the loop's goroutine. sockets says whether its connections will have sockets to poll.
+func (l *loop) start(sockets bool) {
+	if sockets {
+		var err error
+		if l.poller, err = socket.NewPoller(); err != nil && !errors.Is(err, errors.ErrUnsupported) {
+			l.server.log.Warn("cannot poll sockets: each connection takes a goroutine", "error", err)
+		}
+	}
+	go l.run()
+}
+
+func (l *loop) run() {
+	if l.poller != nil {
+		defer l.poller.Close()
+	}
+	var messages []message
+	for {
+		events := l.wait()
+		buggify.Delay("lean: before a round")
+		l.now = time.Now()
+		for _, e := range events {
+			if c := l.polled[e.Key]; c != nil {
+				c.onInput(e.More)
+			}
+		}
+		l.submit() // before the responses, so that the disk works while they are written
+		if messages = l.take(messages); !l.deliver(messages) {
+			return
+		}
+		l.submit()
+		runtime.Gosched() // the goroutines that the round has started may have no other processor
+	}
+}
+
+func (l *loop) submit() {
+	if l.handler != nil {
+		l.handler.Submit()
+	}
+}
+
+// deliver passes messages to their connections. It returns false if the loop must stop.
+func (l *loop) deliver(messages []message) bool {
+	for _, m := range messages { // first, so that the responses of a connection share a write
+		if m.kind == completed {
+			m.exchange.completed = true
+		}
+	}
+	for _, m := range messages {
+		switch m.kind {
+		case opened:
+			m.conn.onOpen()
+		case completed:
+			m.conn.onCompletion()
+		case returned:
+			m.conn.advance()
+		case expired:
+			m.conn.onTimer()
+		case closed:
+			m.conn.onInput(true) // the read fails
+		case stopped:
+			return false
+		}
+	}
+	return true
+}
+
+// watch has the poller report a connection's input. If that is impossible, c.key stays 0.
+func (l *loop) watch(c *conn) {
+	if l.poller == nil || c.input.raw == nil {
+		return
+	}
+	for l.lastKey++; l.lastKey == 0 || l.polled[l.lastKey] != nil; {
+		l.lastKey++
+	}
+	c.net.OnClose(func() { l.post(message{kind: closed, conn: c}) })
+	if l.poller.Add(c.input.raw, l.lastKey) == nil {
+		c.key, l.polled[l.lastKey] = l.lastKey, c
+	}
+}
+
+func (l *loop) unwatch(c *conn) {
+	c.net.OnClose(nil)
+	if c.key != 0 {
+		l.poller.Remove(c.input.raw)
+		delete(l.polled, c.key)
+	}
+}

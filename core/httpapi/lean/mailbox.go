@@ -1,0 +1,80 @@
+package lean
+
+import (
+	"sync"
+
+	"ursula/core/base/dirty"
+	"ursula/core/base/socket"
+)
+
+// message is what another goroutine tells a loop.
+type message struct {
+	kind     messageKind
+	conn     *conn
+	exchange *exchange // for completed
+}
+
+type messageKind uint8
+
+const (
+	opened    messageKind = iota // the connection is new
+	completed                    // the exchange's response can be written
+	returned                     // the goroutine that had the connection is done with it
+	expired                      // the connection's timer has fired
+	closed                       // the listener or the server has closed the connection
+	stopped                      // the server has no connections left, and accepts none
+)
+
+// mailbox is where a loop waits for messages and for input on its sockets. It holds at most a few messages for each
+// connection, and one for each request in progress.
+type mailbox struct {
+	poller *socket.Poller // nil if sockets cannot be polled
+	wake   chan struct{}  // replaces poller.Wake then
+
+	mu       sync.Mutex
+	messages []message
+	sleeping bool // the loop must be woken for the next message
+}
+
+// post sends a message to the loop. It does not block.
+func (b *mailbox) post(m message) {
+	b.mu.Lock()
+	b.messages = append(b.messages, m)
+	sleeping := b.sleeping
+	b.sleeping = false
+	b.mu.Unlock()
+	switch {
+	case !sleeping:
+	case b.poller != nil:
+		b.poller.Wake()
+	default:
+		dirty.Wake(b.wake)
+	}
+}
+
+// wait returns the sockets with new input. It blocks until there is one, or a message.
+func (b *mailbox) wait() []socket.Event {
+	b.mu.Lock()
+	sleep := len(b.messages) == 0
+	b.sleeping = sleep
+	b.mu.Unlock()
+	switch {
+	case b.poller != nil && sleep:
+		return b.poller.Wait()
+	case b.poller != nil:
+		return b.poller.Poll()
+	case sleep:
+		<-b.wake
+	}
+	return nil
+}
+
+// take removes all messages. used is the result of the last call, whose memory is reused.
+func (b *mailbox) take(used []message) []message {
+	clear(used)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	taken := b.messages
+	b.messages, b.sleeping = used[:0], false
+	return taken
+}
