@@ -1,7 +1,7 @@
 package bench
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -16,6 +16,7 @@ const octets = "application/octet-stream"
 type Append struct {
 	Streams     int
 	Payload     int           // bytes of one append
+	ContentType string        // of the streams; "" for application/octet-stream
 	Producer    bool          // send the headers of an idempotent producer
 	Connections int           // 0: one for each stream; fewer: a connection serves its streams in turn
 	Pause       time.Duration // the mean of a writer's pauses between two appends
@@ -29,11 +30,14 @@ func (a Append) Parameters() []Parameter {
 	return []Parameter{
 		{"streams", strconv.Itoa(a.Streams)},
 		{"payload", strconv.Itoa(a.Payload)},
+		{"content-type", a.contentType()},
 		{"producer", strconv.FormatBool(a.Producer)},
 		{"connections", strconv.Itoa(connections(a.Connections, a.Streams))},
 		{"pause", a.Pause.String()},
 	}
 }
+
+func (a Append) contentType() string { return cmp.Or(a.ContentType, octets) }
 
 // connections is how many serve the streams: one for each, or fewer if so wanted.
 func connections(wanted, streams int) int {
@@ -45,25 +49,33 @@ func connections(wanted, streams int) int {
 
 // Run implements Workload.
 func (a Append) Run(ctx context.Context, t Target, opts Options) (Result, error) {
+	bodies, err := newPayloads(a.contentType(), a.Payload)
+	if err != nil {
+		return Result{}, err
+	}
 	if t.nodes[0].nats {
-		return a.publish(ctx, t, opts)
+		return a.publish(ctx, t, opts, bodies)
 	}
 	run := runName()
-	if err := createStreams(ctx, t, run, a.Streams, octets, nil); err != nil {
+	if err := createStreams(ctx, t, run, a.Streams, a.contentType(), nil); err != nil {
 		return Result{}, fmt.Errorf("create %d streams on %s: %w", a.Streams, t.Name, err)
 	}
 	defer deleteStreams(ctx, t, run, a.Streams)
-	return runLoop(ctx, a, t, opts, &loop{send: (*conn).exchange, pause: a.Pause}, a.work(t, run))
+	return runLoop(ctx, a, t, opts, &loop{send: (*conn).exchange, pause: a.Pause}, a.work(t, run, bodies))
 }
 
 // work builds the appends that each connection makes.
-func (a Append) work(t Target, run string) [][]*call {
-	payload := bytes.Repeat([]byte("x"), a.Payload)
+func (a Append) work(t Target, run string, bodies *payloads) [][]*call {
+	blank, fields := make([]byte, a.Payload), []field{contentType(a.contentType())}
+	if a.Producer {
+		fields = append(producerFields(), fields...)
+	}
 	return share(connections(a.Connections, a.Streams), a.Streams, func(s int) *call {
-		if !a.Producer {
-			return newCall(t, "POST", t.streamPath(run, s), payload, contentType(octets))
+		c := newCall(t, "POST", t.streamPath(run, s), blank, fields...)
+		c.payloads = bodies
+		if a.Producer {
+			return c.numbered()
 		}
-		fields := append(producerFields(), contentType(octets))
-		return newCall(t, "POST", t.streamPath(run, s), payload, fields...).numbered()
+		return c
 	})
 }

@@ -3,7 +3,7 @@
 // A Workload drives a Target by its URL and returns a Result: named figures with
 // units, and every error counted by its kind. The generator is made to cost less
 // than what it measures: plain TCP connections that are kept alive, requests built
-// once in which only digits change, and no more of a response parsed than is needed
+// once in which only digits and payloads change, and no more of a response parsed than is needed
 // to check it. It still counts its own CPU and reports it, because generator and
 // server usually share a machine.
 //

@@ -13,6 +13,8 @@ type call struct {
 	requests [][]byte
 	places   []digits // of the sequence number in each request; nil without producer headers
 	seq      uint64
+	payloads *payloads // nil if the body never changes
+	trailer  int       // bytes of a request after its body
 }
 
 // newCall builds the requests that differ in their host only.
@@ -37,7 +39,11 @@ func (c *call) to(node int) []byte {
 	if c.places != nil {
 		c.places[node].set(c.seq)
 	}
-	return c.requests[node]
+	request := c.requests[node]
+	if c.payloads != nil {
+		c.payloads.fill(request[:len(request)-c.trailer])
+	}
+	return request
 }
 
 // accepted prepares the request after one that the server has.

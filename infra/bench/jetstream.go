@@ -23,7 +23,7 @@ const (
 var errOnlyAppend = errors.New("a nats:// target supports only the workload append, without --producer and --connections")
 
 // publish is Run on JetStream. Each writer has its own subject, and one connection to the nodes in turn.
-func (a Append) publish(ctx context.Context, t Target, opts Options) (Result, error) {
+func (a Append) publish(ctx context.Context, t Target, opts Options, bodies *payloads) (Result, error) {
 	if a.Producer || a.Connections != 0 {
 		return Result{}, errOnlyAppend
 	}
@@ -37,9 +37,10 @@ func (a Append) publish(ctx context.Context, t Target, opts Options) (Result, er
 		defer func() { _ = manageJetStream(ctx, t, "STREAM.DELETE."+stream(i), "") }() // a leftover is in no other run's way
 	}
 	inbox := func(writer int) string { return fmt.Sprintf("_INBOX.%s.%d", run, writer) }
-	payload := bytes.Repeat([]byte("x"), a.Payload)
+	blank := make([]byte, a.Payload)
 	work := share(a.Streams, a.Streams, func(writer int) *call {
-		return &call{requests: [][]byte{natsRequest(fmt.Sprintf("%s.%d", stream(writer), writer), inbox(writer), payload)}}
+		request := natsRequest(fmt.Sprintf("%s.%d", stream(writer), writer), inbox(writer), blank)
+		return &call{requests: [][]byte{request}, payloads: bodies, trailer: len("\r\n")}
 	})
 	load := &loop{send: (*conn).exchangeNATS, pause: a.Pause, connect: func(ctx context.Context, writer int) (link, error) {
 		c, err := dialNATS(ctx, t.nodes[writer%len(t.nodes)], inbox(writer))

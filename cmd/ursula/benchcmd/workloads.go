@@ -37,6 +37,7 @@ func appendFlags(flags *pflag.FlagSet) func() bench.Workload {
 	var w bench.Append
 	flags.IntVar(&w.Streams, "streams", 50, "number of streams")
 	flags.Var(sizeFlag(&w.Payload, 256), "payload", "size of each append")
+	flags.StringVar(&w.ContentType, "content-type", "application/octet-stream", "content type of the streams; appends are random bytes, or for application/json an object with random text")
 	flags.BoolVar(&w.Producer, "producer", false, "send the headers of an idempotent producer")
 	flags.IntVar(&w.Connections, "connections", 0, "number of connections; 0: one per stream")
 	flags.Var(quantity.DurationFlag(&w.Pause, 0), "pause", "mean pause between a writer's appends; 0: no pause")
