@@ -3,6 +3,7 @@ package bench
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -11,8 +12,8 @@ import (
 // octets is the media type of streams whose content does not matter.
 const octets = "application/octet-stream"
 
-// Append writes to many streams in a closed loop: each stream has one writer, which
-// sends its next append when the last one is answered.
+// Append writes to many streams: each stream has one writer, which
+// sends its next append when the last one is answered, and with a Rate not before it is due.
 type Append struct {
 	Streams     int
 	Payload     int           // bytes of one append
@@ -20,6 +21,7 @@ type Append struct {
 	Producer    bool          // send the headers of an idempotent producer
 	Connections int           // 0: one for each stream; fewer: a connection serves its streams in turn
 	Pause       time.Duration // the mean of a writer's pauses between two appends
+	Rate        int           // appends per second of all writers, an open loop; 0: a closed loop
 }
 
 // Name implements Workload.
@@ -34,6 +36,7 @@ func (a Append) Parameters() []Parameter {
 		{"producer", strconv.FormatBool(a.Producer)},
 		{"connections", strconv.Itoa(connections(a.Connections, a.Streams))},
 		{"pause", a.Pause.String()},
+		{"rate", strconv.Itoa(a.Rate)},
 	}
 }
 
@@ -49,6 +52,9 @@ func connections(wanted, streams int) int {
 
 // Run implements Workload.
 func (a Append) Run(ctx context.Context, t Target, opts Options) (Result, error) {
+	if a.Rate < 0 || a.Rate > 0 && a.Pause > 0 {
+		return Result{}, errors.New("--rate cannot be negative, or combined with --pause")
+	}
 	bodies, err := newPayloads(a.contentType(), a.Payload)
 	if err != nil {
 		return Result{}, err
@@ -61,7 +67,7 @@ func (a Append) Run(ctx context.Context, t Target, opts Options) (Result, error)
 		return Result{}, fmt.Errorf("create %d streams on %s: %w", a.Streams, t.Name, err)
 	}
 	defer deleteStreams(ctx, t, run, a.Streams)
-	return runLoop(ctx, a, t, opts, &loop{send: (*conn).exchange, pause: a.Pause}, a.work(t, run, bodies))
+	return runLoop(ctx, a, t, opts, &loop{send: (*conn).exchange, pause: a.Pause, rate: a.Rate}, a.work(t, run, bodies))
 }
 
 // work builds the appends that each connection makes.

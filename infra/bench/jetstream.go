@@ -42,7 +42,7 @@ func (a Append) publish(ctx context.Context, t Target, opts Options, bodies *pay
 		request := natsRequest(fmt.Sprintf("%s.%d", stream(writer), writer), inbox(writer), blank)
 		return &call{requests: [][]byte{request}, payloads: bodies, trailer: len("\r\n")}
 	})
-	load := &loop{send: (*conn).exchangeNATS, pause: a.Pause, connect: func(ctx context.Context, writer int) (link, error) {
+	load := &loop{send: (*conn).exchangeNATS, pause: a.Pause, rate: a.Rate, connect: func(ctx context.Context, writer int) (link, error) {
 		c, err := dialNATS(ctx, t.nodes[writer%len(t.nodes)], inbox(writer))
 		return link{c}, err
 	}}

@@ -12,19 +12,21 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// loop is a closed loop of workers: each sends its next request when the last one has
-// been answered, and perhaps after a pause.
+// loop is a set of workers: each sends its next request when the last one has
+// been answered, and perhaps after a pause or on a schedule.
 type loop struct {
 	pause time.Duration // the mean
+	rate  int           // requests per second of all workers; 0 for a closed loop
 	send  func(c *conn, request []byte) (head, error)
 	// connect opens a worker's connections; nil for one to each node.
-	connect func(ctx context.Context, worker int) (link, error)
-	ending  atomic.Bool
-	links   []link
-	wg      sync.WaitGroup
+	connect  func(ctx context.Context, worker int) (link, error)
+	ending   atomic.Bool
+	links    []link
+	schedule *schedule // nil without a rate
+	wg       sync.WaitGroup
 }
 
-// runLoop measures a workload that is a closed loop.
+// runLoop measures a workload that is a loop.
 func runLoop(ctx context.Context, w Workload, t Target, opts Options, load *loop, work [][]*call) (Result, error) {
 	rec := newRecorder()
 	if err := load.start(ctx, t, rec, work); err != nil {
@@ -35,7 +37,11 @@ func runLoop(ctx context.Context, w Workload, t Target, opts Options, load *loop
 	hist, errors := rec.totals()
 	r := newResult(w, t)
 	r.Errors = errors
-	r.add("throughput", float64(hist.TotalCount())/s.elapsed.Seconds(), unitRate)
+	throughput := float64(hist.TotalCount()) / s.elapsed.Seconds()
+	r.add("throughput", throughput, unitRate)
+	if throughput < 0.95*float64(load.rate) {
+		r.note("the server did not sustain the rate: the latencies leave out requests that were still waiting at the end")
+	}
 	r.addLatencies("latency ", hist)
 	r.addUsage(s, hist.TotalCount())
 	return r, ctx.Err()
@@ -55,6 +61,13 @@ func (l *loop) start(ctx context.Context, t Target, rec *recorder, work [][]*cal
 		}
 		l.links = append(l.links, link)
 	}
+	if l.rate > 0 {
+		var err error
+		if l.schedule, err = newSchedule(l.rate, len(work)); err != nil {
+			l.stop()
+			return fmt.Errorf("schedule %d connections to %s: %w", len(work), t.Name, err)
+		}
+	}
 	for i, link := range l.links {
 		w := &worker{load: l, link: link, id: i, rec: rec, calls: work[i]}
 		l.wg.Go(w.run)
@@ -67,6 +80,9 @@ func (l *loop) stop() {
 	l.ending.Store(true)
 	for _, link := range l.links {
 		link.close()
+	}
+	if l.schedule != nil {
+		l.schedule.close()
 	}
 	l.wg.Wait()
 }
@@ -95,8 +111,7 @@ type worker struct {
 func (w *worker) run() {
 	for i := 0; !w.load.ending.Load(); i++ {
 		call, node := w.calls[i%len(w.calls)], w.link.draw()
-		start := time.Now()
-		h, err := w.load.send(w.link[node], call.to(node))
+		start, h, err := w.send(i, w.link[node], call.to(node))
 		switch {
 		case err != nil && w.load.ending.Load():
 			return
@@ -113,6 +128,17 @@ func (w *worker) run() {
 			time.Sleep(rand.N(2 * w.load.pause))
 		}
 	}
+}
+
+// send makes the worker's request number i when it is due. Its latency counts from start.
+func (w *worker) send(i int, c *conn, request []byte) (start time.Time, h head, err error) {
+	if w.load.schedule == nil {
+		start = time.Now()
+	} else if start, err = w.load.schedule.await(w.id, i); err != nil {
+		return start, h, err
+	}
+	h, err = w.load.send(c, request)
+	return start, h, err
 }
 
 // share deals the calls of n streams to workers.

@@ -48,6 +48,7 @@ func TestEveryWorkloadRunsWithoutErrors(t *testing.T) {
 		{Append{Streams: 4, Payload: 10}, "throughput"},
 		{Append{Streams: 5, Payload: 10, Producer: true, Connections: 2}, "throughput"},
 		{Append{Streams: 4, Payload: 100, Producer: true, ContentType: "application/json"}, "throughput"},
+		{Append{Streams: 4, Payload: 10, Rate: 1000}, "throughput"},
 		{Head{Streams: 4}, "throughput"},
 		{Head{Streams: 5, Connections: 2}, "throughput"},
 		{Fanout{Subscribers: 3, Rate: 500, Payload: 100}, "deliveries"},

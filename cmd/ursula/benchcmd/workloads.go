@@ -41,6 +41,7 @@ func appendFlags(flags *pflag.FlagSet) func() bench.Workload {
 	flags.BoolVar(&w.Producer, "producer", false, "send the headers of an idempotent producer")
 	flags.IntVar(&w.Connections, "connections", 0, "number of connections; 0: one per stream")
 	flags.Var(quantity.DurationFlag(&w.Pause, 0), "pause", "mean pause between a writer's appends; 0: no pause")
+	flags.IntVar(&w.Rate, "rate", 0, "appends per second of all writers, with latencies counted from the scheduled times; 0: as fast as the server responds")
 	return func() bench.Workload { return w }
 }
 

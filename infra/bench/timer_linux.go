@@ -1,0 +1,41 @@
+package bench
+
+import (
+	"cmp"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// preciseTimer is a timerfd. Go's timers wait in epoll, whose timeout has whole milliseconds and is extended by
+// the process's timer slack of 4 ms. That is longer than the latencies to be measured. A timerfd has no slack.
+type preciseTimer struct{ file *os.File }
+
+func newPreciseTimer() (preciseTimer, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return preciseTimer{}, os.NewSyscallError("timerfd_create", err)
+	}
+	return preciseTimer{os.NewFile(uintptr(fd), "timerfd")}, nil
+}
+
+// sleepUntil returns at the deadline, or with an error when the timer is closed.
+func (t preciseTimer) sleepUntil(deadline time.Time) error {
+	raw, err := t.file.SyscallConn()
+	if err != nil {
+		return err
+	}
+	// Setting a timerfd clears its expirations, so it never has to be read.
+	closed := raw.Read(func(fd uintptr) (done bool) {
+		left := time.Until(deadline)
+		if left <= 0 {
+			return true
+		}
+		err = unix.TimerfdSettime(int(fd), 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(left))}, nil)
+		return err != nil
+	})
+	return cmp.Or(closed, os.NewSyscallError("timerfd_settime", err))
+}
+
+func (t preciseTimer) close() { _ = t.file.Close() }
