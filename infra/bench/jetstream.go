@@ -2,6 +2,7 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,7 +15,7 @@ import (
 // NATS JetStream is the replicated peer of the append workload. The generator speaks its protocol
 // as it speaks HTTP, with prebuilt requests, so that it takes no more CPU from one server than from another.
 const (
-	jetStreams = 3 // the writers' subjects are spread over them
+	defaultJetStreams = 3 // the writers' subjects are spread over them
 
 	jetStreamAttempt  = 2 * time.Second // for a request of its API, which has no answer during an election
 	jetStreamPatience = 30 * time.Second
@@ -27,7 +28,7 @@ func (a Append) publish(ctx context.Context, t Target, opts Options, bodies *pay
 	if a.Producer || a.Connections != 0 {
 		return Result{}, errOnlyAppend
 	}
-	run := runName()
+	run, jetStreams := runName(), cmp.Or(t.nodes[0].jetStreams, defaultJetStreams)
 	stream := func(i int) string { return fmt.Sprintf("bench-%s-%d", run, i%jetStreams) }
 	for i := range jetStreams {
 		config := fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"storage":"file","num_replicas":%d}`, stream(i), min(3, len(t.nodes)))

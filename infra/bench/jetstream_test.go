@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -9,6 +10,11 @@ import (
 )
 
 func startJetStream(t *testing.T, maxStore int64) Target {
+	t.Helper()
+	return toServer(t, startNATS(t, maxStore).ClientURL())
+}
+
+func startNATS(t *testing.T, maxStore int64) *server.Server {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), JetStreamMaxStore: maxStore, NoSigs: true,
@@ -21,7 +27,7 @@ func startJetStream(t *testing.T, maxStore int64) Target {
 	if !s.ReadyForConnections(time.Minute) {
 		t.Fatal("NATS is not ready")
 	}
-	return toServer(t, s.ClientURL())
+	return s
 }
 
 func TestJetStreamTakesTheAppendLoad(t *testing.T) {
@@ -50,5 +56,26 @@ func TestJetStreamTakesNoOtherLoad(t *testing.T) {
 	}
 	if _, err := ParseTarget("mixed", []string{target.URL, "http://127.0.0.1:1"}); err == nil {
 		t.Error("a target may mix protocols")
+	}
+}
+
+func TestTheURLSetsTheNumberOfJetStreams(t *testing.T) {
+	for query, want := range map[string]int{"": 3, "?streams=1": 1} {
+		s := startNATS(t, 1<<30)
+		ctx, cancel := context.WithCancel(t.Context())
+		var got int
+		r, _ := Append{Streams: 4, Payload: 10, Rate: 100}.Run(ctx, toServer(t, s.ClientURL()+query), Options{Duration: time.Hour, Progress: func(string) {
+			got = s.GlobalAccount().JetStreamUsage().Streams
+			cancel()
+		}})
+		cancel()
+		if got != want || r.ErrorCount() != 0 {
+			t.Errorf("%q: %d streams, want %d; %v", query, got, want, r.Errors)
+		}
+	}
+	for _, query := range []string{"?streams=0", "?streams=", "?streams=x", "?other=1"} {
+		if _, err := ParseTarget("test", []string{"nats://127.0.0.1:1" + query}); err == nil {
+			t.Errorf("%q was accepted", query)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -36,7 +37,8 @@ func (t Target) WithToken(token string) Target {
 }
 
 // ParseTarget reads one root for each node, such as http://127.0.0.1:4437/v1/stream. With
-// https the generator's own CPU grows, too. nats://host:port names a server of NATS JetStream.
+// https the generator's own CPU grows, too. nats://host:port names a server of NATS JetStream,
+// and ?streams=N after the first one sets the number of streams there.
 func ParseTarget(name string, roots []string, pids ...int) (Target, error) {
 	if len(roots) == 0 {
 		return Target{}, fmt.Errorf("target %s has no URL", name)
@@ -63,8 +65,12 @@ func parseRoot(root string) (to host, path string, err error) {
 	if u.User != nil {
 		return host{}, "", fmt.Errorf("%q has a user name, which is not sent: use a token", u.Redacted())
 	}
-	if u.Port() != "" && root == "nats://"+u.Host {
-		return host{address: u.Host, nats: true}, "", nil
+	if server, streams, found := strings.Cut(root, "?streams="); u.Port() != "" && server == "nats://"+u.Host {
+		n, err := strconv.Atoi(streams)
+		if found && (err != nil || n < 1) {
+			return host{}, "", fmt.Errorf("%q: streams must be a positive number", root)
+		}
+		return host{address: u.Host, nats: true, jetStreams: n}, "", nil
 	}
 	secure := u.Scheme == "https"
 	if u.Scheme != "http" && !secure || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {

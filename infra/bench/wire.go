@@ -142,10 +142,11 @@ func trim(value []byte) []byte { return bytes.Trim(value, " \t") }
 
 // host is where requests to a node go, and what they say of the client.
 type host struct {
-	address string // with a port
-	tls     *tls.Config
-	token   string // "" for none
-	nats    bool   // it speaks the protocol of NATS, and gets no token
+	address    string // with a port
+	tls        *tls.Config
+	token      string // "" for none
+	nats       bool   // it speaks the protocol of NATS, and gets no token
+	jetStreams int    // number of streams to create in JetStream; 0 for the default
 }
 
 func (h host) dial(ctx context.Context) (net.Conn, error) {

@@ -30,7 +30,7 @@ func newCompareCommand() *cobra.Command {
     --target peer=http://127.0.0.1:4500/v1/stream,pid=456 append --streams 500`,
 	})
 	flags := group.PersistentFlags()
-	flags.StringArrayVar(&f.targets, "target", nil, "a server as `name=url[,url...][,pid=PID...]`, with a URL for each node (nats://host:port for JetStream, append only); repeat for each server")
+	flags.StringArrayVar(&f.targets, "target", nil, "a server as `name=url[,url...][,pid=PID...]`, with a URL for each node (nats://host:port[?streams=3] for JetStream, append only); repeat for each server")
 	flags.BoolVar(&f.bare, "bare", false, "compare with a bare net/http handler, too (append only)")
 	flags.IntVar(&f.rounds, "rounds", 3, "number of runs per server")
 	f.runFlags.add(flags)
