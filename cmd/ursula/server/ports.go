@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"runtime"
 	"strings"
 
 	"ursula/cmd/ursula/config"
@@ -27,6 +28,9 @@ import (
 func (s *Server) ports() ports.Ports {
 	return ports.Ports{Listen: s.env.Listen, Fail: s.fail, Log: s.log}
 }
+
+// With --pprof, one in mutexSampling waits for a lock is recorded. By default Go records none.
+const mutexSampling = 10
 
 // openAdmin opens the admin port and the one for health checks first, so that a slow start can be
 // watched. They close last: whoever finds them closed may start the next process on the data directory.
@@ -51,6 +55,7 @@ func (s *Server) openAdmin() (err error) {
 		handle("/v1/node/former-stores/", s.storeAdmin.former.ServeHTTP)
 	}
 	if s.config.Pprof {
+		runtime.SetMutexProfileFraction(mutexSampling)
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
 		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
