@@ -82,7 +82,7 @@ func newDatasyncCommand() *cobra.Command {
 
 // newGoalsCommand judges reports.
 func newGoalsCommand() *cobra.Command {
-	var edge, growth bool
+	var comparison, edge, growth bool
 	cmd := &cobra.Command{
 		Use:   "goals DIRECTORY",
 		Short: "Check the reports in a directory against the performance goals for a cluster",
@@ -90,8 +90,10 @@ func newGoalsCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			list := goals.Cluster
 			switch {
-			case edge && growth:
-				return usage.Errorf("--edge and --growth exclude each other")
+			case edge && growth, comparison && (edge || growth):
+				return usage.Errorf("--comparison, --edge and --growth exclude each other")
+			case comparison:
+				list = goals.Comparison
 			case edge:
 				list = goals.Edges
 			case growth:
@@ -104,6 +106,7 @@ func newGoalsCommand() *cobra.Command {
 			return goals.WriteTable(cmd.OutOrStdout(), goals.Judge(list(), runs))
 		},
 	}
+	cmd.Flags().BoolVar(&comparison, "comparison", false, "check the goals against other servers and settings instead")
 	cmd.Flags().BoolVar(&edge, "edge", false, "check the goals for edges instead")
 	cmd.Flags().BoolVar(&growth, "growth", false, "check the goals for a cluster with more nodes than replicas instead")
 	return cmd

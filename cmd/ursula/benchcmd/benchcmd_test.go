@@ -150,6 +150,7 @@ func TestMistakesAreTold(t *testing.T) {
 		{"failover", "--kill=:"},
 		{"ready"},
 		{"goals"},
+		{"goals", ".", "--comparison", "--edge"},
 		{"no-such-load"},
 		{},
 	} {

@@ -12,6 +12,7 @@ type Measure struct{ Run, Target, Figure string }
 type Goal struct {
 	What    string
 	Of      Measure
+	Against string  // another target of the run: the figure is then the median of the rounds' ratios to that target's
 	AtLeast bool    // a lower bound; else an upper one
 	Bound   float64 // in the unit of the figure
 	Factor  float64 // of the figure that Beside names, added to Bound
@@ -20,6 +21,42 @@ type Goal struct {
 
 // free tells that a goal has no bound: the figure is only shown.
 func (g Goal) free() bool { return g.Bound == 0 && g.Factor == 0 }
+
+// Comparison returns the goals against other servers and other settings, and those of failover and many groups.
+func Comparison() []Goal {
+	of := func(run, figure string) Measure { return Measure{run, "ursula", figure} }
+	appends := func(what, run, against string, least float64) Goal {
+		return Goal{What: what, Of: of(run, "throughput"), Against: against, AtLeast: true, Bound: least}
+	}
+	return []Goal{
+		appends("one node / Electric, 500 writers", "electric-500", "electric", 1.4),
+		appends("one node / Electric, 50 writers", "electric-50", "electric", 1.3),
+		appends("one node / Electric, 1 writer", "electric-1", "electric", 1),
+		appends("one node / Electric, 50 writers of 16 KiB", "electric-16KiB", "electric", 1.1),
+		{What: "one node / Electric, CPU of a catch-up read", Of: of("electric-catchup", "server CPU per pass"), Against: "electric", Bound: 1},
+		appends("three nodes / JetStream with syncs, 500 writers", "jetstream-500", "synced", 2),
+		appends("three nodes / JetStream with syncs, 50 writers", "jetstream-50", "synced", 2.2),
+		appends("three nodes / JetStream's default, 500 writers", "jetstream-500", "unsynced", 1.2),
+		appends("three nodes / JetStream's default, 50 writers", "jetstream-50", "unsynced", 1),
+		appends("256 groups / default, 500 writers", "groups-500", "default", 0.85),
+		appends("256 groups / default, 50 writers", "groups-50", "default", 0.75),
+		appends("tokens, producer headers and JSON / plain, 500 writers", "production-500", "plain", 0.85),
+		appends("tokens, producer headers and JSON / plain, 50 writers", "production-50", "plain", 0.85),
+		{What: "three nodes / JetStream with syncs, p99 at 3,000 appends/s", Of: of("steady", "latency p99"), Against: "synced", Bound: 0.7},
+		{What: "1,024 idle groups, cores of all nodes", Of: of("idle-1024", "server cores"), Bound: 0.1},
+		{What: "1,024 idle groups, memory of the largest node", Of: of("idle-1024", "largest RSS"), Bound: 300e6},
+		{What: "1,024 groups, time until all have leaders", Of: Measure{"ready-1024", "cluster", "ready after"}, Bound: 15},
+		appends("one group / one stream of JetStream with syncs, 500 writers", "one-group-500", "synced", 0),
+		appends("one group / one stream of JetStream with syncs, 50 writers", "one-group-50", "synced", 0),
+		appends("one group / one stream of JetStream's default, 500 writers", "one-group-500", "unsynced", 0),
+		appends("one group / one stream of JetStream's default, 50 writers", "one-group-50", "unsynced", 0),
+		{What: "failover, median", Of: of("failover", "outage p50")},
+		{What: "failover, maximum", Of: of("failover", "outage max")},
+		{What: "failover, slowest read of history", Of: of("failover", "history read max"), Bound: 1000},
+		{What: "failover with 1,024 groups, median", Of: of("failover-1024", "outage p50")},
+		{What: "failover with 1,024 groups, maximum", Of: of("failover-1024", "outage max")},
+	}
+}
 
 // Cluster returns the goals of three nodes on one machine of two cores.
 func Cluster() []Goal {
@@ -30,25 +67,10 @@ func Cluster() []Goal {
 		{What: "500 streams, CPU an append, all nodes", Of: of("append-500", "server CPU"), Bound: 110},
 		{What: "100 streams, p99", Of: of("append-100", "latency p99"), Bound: 25},
 		{What: "1 stream, p50", Of: of("append-1", "latency p50"), Bound: 0.7, Factor: 3, Beside: Measure{"datasync", "disk", "sync p50"}},
-		jetStream("500", "jetstream-synced", 3), jetStream("50", "jetstream-synced", 3),
-		jetStream("500", "jetstream", 1.3), jetStream("50", "jetstream", 1),
-		{What: "kill of a leader, writes back, p50", Of: of("failover", "outage p50")},
-		{What: "kill of a leader, writes back, max", Of: of("failover", "outage max")},
-		{What: "longest read of history meanwhile", Of: of("failover", "history read max"), Bound: 1000},
-		{What: "1024 groups, all led after", Of: of("ready-1024", "ready after"), Bound: 15},
-		{What: "1024 groups, idle, cores of all nodes", Of: of("idle-1024", "server cores"), Bound: 0.2},
-		{What: "1024 groups, idle, memory of the largest node", Of: of("idle-1024", "largest RSS"), Bound: 300e6},
 		{What: "1000 SSE subscribers, CPU a delivery", Of: of("fanout-1000", "server CPU"), Factor: 1.2, Beside: single("fanout-1000", "server CPU")},
 		head("500 clients", "head-500", "apart"), head("500 clients", "head-500", "single"),
 		head("100 clients", "head-100", "apart"), head("100 clients", "head-100", "single"),
 	}
-}
-
-// jetStream compares appends with those of NATS JetStream on three replicas, which by default does not sync them.
-func jetStream(writers, peer string, factor float64) Goal {
-	run := "jetstream-" + writers
-	return Goal{What: writers + " writers, appends, beside " + peer, Of: Measure{run, "cluster", "throughput"}, AtLeast: true,
-		Factor: factor, Beside: Measure{run, peer, "throughput"}}
 }
 
 // head compares with a local HEAD: of three servers apart, which share the processors as the

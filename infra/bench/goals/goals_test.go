@@ -2,6 +2,7 @@ package goals_test
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,6 +66,30 @@ func TestGoalsAreJudgedByMedians(t *testing.T) {
 	}
 }
 
+func TestRatiosAreTakenRoundByRound(t *testing.T) {
+	dir := t.TempDir()
+	for round, values := range [][2]float64{{2, 1}, {3, 6}, {20, 10}} {
+		report(t, dir, fmt.Sprintf("load.it-%d.json", round), "it", values[0], nil)
+		report(t, dir, fmt.Sprintf("load.peer-%d.json", round), "peer", values[1], nil)
+	}
+	report(t, dir, "load.broken.json", "broken", 1, map[string]int64{"status 503": 3})
+	report(t, dir, "load.zero.json", "zero", 0, nil)
+	runs, err := goals.Load(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for against, want := range map[string]string{
+		"peer": "≥ 2 | 2 (3 ms against 6 ms) | yes", "it": "≥ 2 | 1 (3 ms against 3 ms) | **no**",
+		"broken": "not valid: 3 errors", "zero": "not measured", "absent": "not measured",
+	} {
+		goal := goals.Goal{Of: goals.Measure{Run: "load", Target: "it", Figure: "p50"}, Against: against, AtLeast: true, Bound: 2}
+		var out bytes.Buffer
+		if err := goals.WriteTable(&out, goals.Judge([]goals.Goal{goal}, runs)); err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("%v, want %q in\n%s", err, want, &out)
+		}
+	}
+}
+
 func TestAReportThatIsNoneIsNamed(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "torn.json"), []byte("{"), 0o600); err != nil {
@@ -78,7 +103,7 @@ func TestAReportThatIsNoneIsNamed(t *testing.T) {
 // TestGoalsCanBeTold fails when two goals cannot be told apart.
 func TestGoalsCanBeTold(t *testing.T) {
 	seen := map[string]bool{}
-	for _, g := range slices.Concat(goals.Cluster(), goals.Edges(), goals.Growth()) {
+	for _, g := range slices.Concat(goals.Comparison(), goals.Cluster(), goals.Edges(), goals.Growth()) {
 		if g.What == "" || seen[g.What] || g.Factor > 0 && g.Beside == (goals.Measure{}) {
 			t.Errorf("%+v", g)
 		}

@@ -16,8 +16,9 @@ type Verdict struct {
 	Goal
 	Limit    bench.Figure // what the bound comes to with the figure beside it
 	Measured bench.Figure
-	Missing  string // why there is no measured figure or no limit, "" if there are
-	Errors   int64  // of the run; then its figures do not count
+	Medians  [2]bench.Figure // of both targets, if Measured is a ratio
+	Missing  string          // why there is no measured figure or no limit, "" if there are
+	Errors   int64           // of the run; then its figures do not count
 }
 
 // Met tells whether the goal is reached.
@@ -48,6 +49,9 @@ func judge(g Goal, runs Runs) Verdict {
 		return v
 	}
 	v.Measured, v.Errors = measured, errors
+	if g.Against != "" {
+		return v.asRatio(runs)
+	}
 	v.Limit = bench.Figure{Value: g.Bound, Unit: measured.Unit}
 	if g.Factor == 0 {
 		return v
@@ -59,6 +63,20 @@ func judge(g Goal, runs Runs) Verdict {
 	}
 	v.Errors += errors
 	v.Limit.Value += g.Factor * beside.Value
+	return v
+}
+
+// asRatio replaces the measured figure by its ratio to that of the target Against.
+func (v Verdict) asRatio(runs Runs) Verdict {
+	other, errors, err := runs.find(Measure{v.Of.Run, v.Against, v.Of.Figure})
+	ratio, found := bench.Ratio(runs[v.Of.Run], v.Of.Target, v.Against, v.Of.Figure)
+	if err != nil || !found {
+		v.Missing = fmt.Sprintf("no ratio to %s in %s", v.Against, v.Of.Run)
+		return v
+	}
+	v.Errors += errors
+	v.Medians = [2]bench.Figure{v.Measured, other}
+	v.Measured, v.Limit = bench.Figure{Value: ratio}, bench.Figure{Value: v.Bound}
 	return v
 }
 
@@ -96,6 +114,9 @@ func (v Verdict) measured() string {
 	if v.Missing != "" {
 		return v.Missing
 	}
+	if v.Against != "" {
+		return fmt.Sprintf("%s (%s against %s)", v.Measured, v.Medians[0], v.Medians[1])
+	}
 	return v.Measured.String()
 }
 
@@ -113,7 +134,7 @@ func (v Verdict) word() string {
 	return "**no**"
 }
 
-// Runs holds the medians of each run, one result for each target.
+// Runs holds the results of each run, one for each target and round.
 type Runs map[string][]bench.Result
 
 // Load reads all reports in a directory.
@@ -131,9 +152,6 @@ func Load(dir string) (Runs, error) {
 		run, _, _ := strings.Cut(filepath.Base(file), ".")
 		runs[run] = append(runs[run], report.Results...)
 	}
-	for run, results := range runs {
-		runs[run] = bench.Medians(results)
-	}
 	return runs, nil
 }
 
@@ -146,9 +164,9 @@ func read(file string) (report bench.Report, err error) {
 	return report, err
 }
 
-// find returns a figure, and how many errors its run had.
+// find returns the median of a figure, and how many errors its run had.
 func (r Runs) find(m Measure) (bench.Figure, int64, error) {
-	for _, result := range r[m.Run] {
+	for _, result := range bench.Medians(r[m.Run]) {
 		if result.Target != m.Target {
 			continue
 		}
