@@ -96,7 +96,7 @@ func natsRequest(subject, inbox string, payload []byte) []byte {
 // exchangeNATS sends a request to JetStream and receives its reply. The status is 200, 500 for a
 // reply with an error, or 503 if nobody subscribes to the subject.
 func (c *conn) exchangeNATS(request []byte) (head, error) {
-	_, err := c.net.Write(request)
+	err := c.send(request)
 	for err == nil {
 		var line []byte
 		if line, err = c.in.ReadSlice('\n'); err != nil {
@@ -134,6 +134,7 @@ func (c *conn) natsReply(line []byte) (head, error) {
 	case bytes.Contains(reply, []byte(`"error":`)):
 		h.status = 500
 	}
+	c.keptAlive = true
 	_, err = c.in.Discard(size)
 	return h, err
 }

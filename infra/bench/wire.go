@@ -19,6 +19,9 @@ type conn struct {
 	host host
 	net  net.Conn
 	in   *bufio.Reader
+
+	sender    *sender // may be nil
+	keptAlive bool    // the server has responded, and has not announced that it closes
 }
 
 // readBuffer holds the head of a response, and a small body with it.
@@ -37,7 +40,7 @@ func connect(ctx context.Context, to host) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{host: to, net: nc, in: bufio.NewReaderSize(nc, readBuffer)}, nil
+	return &conn{host: to, net: nc, in: bufio.NewReaderSize(nc, readBuffer), sender: newSender(nc)}, nil
 }
 
 func (c *conn) close() { _ = c.net.Close() }
@@ -53,9 +56,19 @@ type head struct {
 	base64  bool   // stream-sse-data-encoding
 }
 
+// send writes a request whose response is read next. It avoids the sender if the server may already have sent its
+// last bytes, such as the refusal of a new connection.
+func (c *conn) send(request []byte) error {
+	if c.sender != nil && c.keptAlive && c.in.Buffered() == 0 {
+		return c.sender.send(request)
+	}
+	_, err := c.net.Write(request)
+	return err
+}
+
 // exchange sends a whole request, and receives its response without the body.
 func (c *conn) exchange(request []byte) (head, error) {
-	if _, err := c.net.Write(request); err != nil {
+	if err := c.send(request); err != nil {
 		return head{}, err
 	}
 	h, err := c.receive()
@@ -67,13 +80,16 @@ func (c *conn) exchange(request []byte) (head, error) {
 
 // skip reads a body that nobody wants.
 func (c *conn) skip(h head) error {
+	if h.length == 0 && !h.chunked {
+		return nil
+	}
 	_, err := io.Copy(io.Discard, c.body(h))
 	return err
 }
 
 // exchangeHead is exchange for a HEAD request, whose response says a length and has no body.
 func (c *conn) exchangeHead(request []byte) (head, error) {
-	if _, err := c.net.Write(request); err != nil {
+	if err := c.send(request); err != nil {
 		return head{}, err
 	}
 	return c.receive()
@@ -102,6 +118,7 @@ func (c *conn) receive() (head, error) {
 	if h.status == 204 || h.status == 304 {
 		h.length, h.chunked = 0, false
 	}
+	c.keptAlive = !h.closes
 	return h, nil
 }
 
