@@ -234,39 +234,29 @@ FUZZ ?= 1000x
 fuzz: ## run each fuzz target for FUZZ: a number of inputs (1000x) or a time (1m)
 	@integration/fuzz.sh $(FUZZ)
 
-.PHONY: bench
-bench: build $(PEER_DIR)/node_modules/.package-lock.json $(if $(shell command -v cargo),$(RUST_PEER)) ## compare with other servers and a bare handler
-	@integration/sidebyside.sh $(BINARY) $(RUST_PEER)
-	URSULA_TEST_BINARY=$(BINARY) go test ./integration/hostile -run '^$$' -bench GoodClients -benchtime 1x
+BENCH := integration/bench/run.sh
+ELECTRIC := $(if $(shell command -v cargo),$(RUST_PEER))
 
-.PHONY: bench-cluster
-bench-cluster: build ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
-	go build -o bin/nats-server github.com/nats-io/nats-server/v2
-	@integration/clusterbench.sh $(BINARY) bin/nats-server $(PARTS)
-
-.PHONY: bench-growth
+.PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
+bench: build bin/nats-server s3-server $(ELECTRIC) $(if $(filter reference,$(PARTS)),$(PEER_DIR)/node_modules/.package-lock.json) ## compare with other servers and the goals, or run only PARTS (integration/README.md)
+	@$(BENCH) $(PARTS)
+bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
+	@$(BENCH) $(or $(PARTS),jetstream cluster failover idle-groups)
 bench-growth: build s3-server ## measure nine nodes, or NODES, beside three, and one more that joins, and compare with the goals
-	@integration/growthbench.sh $(BINARY) $$(cd integration/s3server/versitygw && go tool -n versitygw) $(NODES)
-
-.PHONY: bench-cold
+	@$(BENCH) growth
 bench-cold: build s3-server ## measure what older bytes in S3 cost, and compare with the goals
-	@integration/coldbench.sh $(BINARY) $$(cd integration/s3server/versitygw && go tool -n versitygw) $(PARTS)
-
-.PHONY: bench-idle
+	@$(BENCH) $(or $(PARTS:%=cold-%),cold)
 bench-idle: build ## measure memory, start time and first appends with ten million idle streams, or STREAMS
-	@integration/idlebench.sh $(BINARY) $(STREAMS)
-
-.PHONY: bench-follow
+	@$(BENCH) idle-streams
 bench-follow: build ## compare following 1000 streams in one request with one request for each
-	URSULA_TEST_BINARY=$(BINARY) go test ./integration/lifecycle -run '^$$' -bench Follow -benchtime 1x
-
-.PHONY: bench-edge
-bench-edge: build s3-server $(if $(shell command -v cargo),$(RUST_PEER)) ## measure edges beside nodes, Electric's server and the AWS SDK, and compare with the goals
-	@integration/edgebench.sh $(BINARY) $$(cd integration/s3server/versitygw && go tool -n versitygw) $(RUST_PEER) $(PARTS)
-
-.PHONY: bench-turns
+	@$(BENCH) follow
+bench-edge: build s3-server $(ELECTRIC) ## measure edges beside nodes, Electric's server and the AWS SDK, and compare with the goals
+	@$(BENCH) $(or $(PARTS:%=edge-%),edge)
 bench-turns: build ## compare this build with OLD, the path of another one, in turns of a second
-	@integration/turns.sh $(or $(OLD),$(error OLD is the path of the other build)) $(BINARY)
+	@OLD=$(or $(OLD),$(error OLD is the path of the other build)) $(BENCH) turns
+
+bin/nats-server: go.mod
+	go build -o $@ github.com/nats-io/nats-server/v2
 
 .PHONY: s3-server
 s3-server: ## build the pinned S3 server of the tests, unless the build cache has it
