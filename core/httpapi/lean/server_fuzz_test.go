@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"ursula/core/httpapi/async"
 )
 
 // journal is a handler that writes down what it is asked.
@@ -34,10 +36,18 @@ func (j *journal) take() []string {
 }
 
 // FuzzServer: whatever a client says, and wherever it pauses, the handler sees
-// the same requests from both servers, in the same order.
+// the same requests from each server as from net/http, in the same order.
 func FuzzServer(f *testing.F) {
 	var j journal
-	served, reference := start(f, j.serve), startReference(f, j.serve)
+	servers, reference := map[string]*bench{"no async.Handler": start(f, j.serve)}, startReference(f, j.serve)
+	for _, mode := range ioModes() {
+		servers[string(mode)] = loopSetup{mode: mode, handler: j.serve, submit: round.completeConcurrently,
+			declines: func(r async.Request) bool { return len(r.Body)%4 == 3 }}.start(f)
+	}
+	pipeline := pipelineOf("/s", "a", "bb", "ccc", "", "d")
+	for _, between := range []string{"", "\r\n", "\r\n\r\n\r\n", echoing("/t", "e"), chunked("/s", "f"), getRoot} {
+		f.Add([]byte(pipeline+between+pipeline), uint16(len(pipeline)+1))
+	}
 	for _, data := range plain() {
 		f.Add([]byte(data), uint16(len(data)/2))
 	}
@@ -49,11 +59,13 @@ func FuzzServer(f *testing.F) {
 			return // another protocol, which may go on
 		}
 		cut := min(int(pause), len(data))
-		speak(dial(t, served.lean.Fallback().Addr()), data[:cut], data[cut:])
-		got := j.take()
 		speak(dial(t, reference), data[:cut], data[cut:])
-		if want := j.take(); !slices.Equal(got, want) {
-			t.Errorf("%q: got\n%s\nwant\n%s", data, strings.Join(got, "\n"), strings.Join(want, "\n"))
+		want := j.take()
+		for name, b := range servers {
+			speak(dial(t, b.lean.Fallback().Addr()), data[:cut], data[cut:])
+			if got := j.take(); !slices.Equal(got, want) {
+				t.Errorf("%s: %q: got\n%s\nwant\n%s", name, data, strings.Join(got, "\n"), strings.Join(want, "\n"))
+			}
 		}
 	})
 }
