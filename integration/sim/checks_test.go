@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"regexp"
 	"slices"
@@ -33,6 +34,7 @@ func lies() []lie {
 		{`PUT .*/records-fork/\d*[13579]$`, `^201`, "410", "during a trim"},
 		{`POST .*/sequenced$`, `^409`, "204", "want status 409"},
 		{`GET .*/sequenced-fork/`, `\]`, ",0]", "want the numbers below"},
+		{`GET .*/pipelined/`, `^200 0\n1\n`, "200 1\n0\n", "pipelined append"},
 		{`GET .*/dated/`, `^404`, "200", "want status 404"},
 		{`GET .*/account-\d+$`, `"appends_total":`, `"appends_total":1`, "the usage is"},
 		{`PUT .*/account-\d+/4$`, `^429`, "201", "reached max_streams"},
@@ -49,6 +51,11 @@ func lies() []lie {
 
 // liar is a transport that tells all lies.
 type liar struct{ http.RoundTripper }
+
+// Connect implements wire.Connector.
+func (l liar) Connect(ctx context.Context, address string) (net.Conn, error) {
+	return l.RoundTripper.(*http.Transport).DialContext(ctx, "tcp", address)
+}
 
 func (l liar) RoundTrip(request *http.Request) (*http.Response, error) {
 	response, err := l.RoundTripper.RoundTrip(request)

@@ -71,7 +71,7 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	c.Cold.Grace = pick(r, time.Minute, 5*time.Minute)
 	c.Cold.CacheBytes = pick[int64](r, 0, 4<<20)
 	c.Cluster.ReplaceAfter = pick(r, 15*time.Second, 15*time.Second, 10*time.Minute)
-	c.HTTPFront = pick(r, config.HTTPFast, config.HTTPStandard)
+	c.HTTPFront = pick(r, config.HTTPFast, config.HTTPFast, config.HTTPFast, config.HTTPStandard)
 	p.PerNode = pick(r, 1, 1, 1, 1, 1, 1, 2, 4) // CPU time grows with the number of groups
 	c.Access.Insecure, c.AllowLoopbackWebhooks = true, true
 	return p

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -72,7 +73,7 @@ func newLoad(c *Cluster) (*load, error) {
 	r := c.Plan.Rand("workload")
 	l := &load{cluster: c, steps: pick(r, 20, 50, 120), rate: pick(r, 60, 150, 300), disturbers: map[string]bool{}}
 	l.serve(c.Servers())
-	count, extra := pick(r, 1, 2, 4, 6, 9), map[string]int{"contenders": 2, "expiry contenders": 4, "bulk": 2} // bulk makes journals and flushers work
+	count, extra := pick(r, 1, 2, 4, 6, 9), map[string]int{"contenders": 2, "expiry contenders": 4, "pipelines": 3, "bulk": 2} // bulk makes journals and flushers work
 	if c.Plan.Steady {
 		count, l.steps, l.rate = pick(r, 1, 2, 3, 4), 10, pick(r, 40, 80)
 		extra["contenders"], extra["bulk"] = 1, 4
@@ -118,10 +119,19 @@ type router struct {
 	*http.Transport
 }
 
-func (r router) RoundTrip(request *http.Request) (*http.Response, error) {
+func (r router) address() string {
 	servers := *r.load.serving.Load()
+	return servers[r.slot%len(servers)].address(publicPort)
+}
+
+// Connect implements wire.Connector.
+func (r router) Connect(ctx context.Context, _ string) (net.Conn, error) {
+	return r.DialContext(ctx, "tcp", r.address())
+}
+
+func (r router) RoundTrip(request *http.Request) (*http.Response, error) {
 	request = request.Clone(request.Context())
-	request.URL.Host = servers[r.slot%len(servers)].address(publicPort)
+	request.URL.Host = r.address()
 	return r.Transport.RoundTrip(request)
 }
 

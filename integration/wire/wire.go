@@ -160,7 +160,7 @@ func (c *Client) Do(ctx context.Context, method, target string, body []byte, fie
 	return Reply{Status: response.StatusCode, Header: response.Header, Body: content}, nil
 }
 
-func (c *Client) send(ctx context.Context, method, target string, body []byte, fields []Field) (*http.Response, error) {
+func (c *Client) request(ctx context.Context, method, target string, body []byte, fields []Field) (*http.Request, error) {
 	request, err := http.NewRequestWithContext(ctx, method, c.base+Path(target), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
@@ -170,6 +170,14 @@ func (c *Client) send(ctx context.Context, method, target string, body []byte, f
 	}
 	for _, field := range fields {
 		request.Header.Set(field.Name, field.Value)
+	}
+	return request, nil
+}
+
+func (c *Client) send(ctx context.Context, method, target string, body []byte, fields []Field) (*http.Response, error) {
+	request, err := c.request(ctx, method, target, body, fields)
+	if err != nil {
+		return nil, err
 	}
 	var written atomic.Bool
 	response, err := c.http.Do(request.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{

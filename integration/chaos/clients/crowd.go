@@ -127,6 +127,7 @@ func NewWith(o Options) *Crowd {
 		a := newArena(hire().random, kind.ttl)
 		add(kind.role, times(contenders, func(i int) worker { return newContender(hire(), a, rangeProducer+1+i) })...)
 	}
+	add("pipelines", newPipeliner(hire(), false), newPipeliner(hire(), true))
 	c.last = &plain{hire()}
 	return c
 }

@@ -21,8 +21,9 @@
 //
 // The other clients are the only writers of their resources, and check each answer themselves:
 // recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
-// accountant (usage, quotas, purges), subscriber (pull-wake and webhooks) and inbox (following a list and a
-// prefix). An answer that breaks a rule is a surprise, and is reported beside the history.
+// accountant (usage, quotas, purges), subscriber (pull-wake and webhooks), inbox (following a list and a
+// prefix) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
+// reported beside the history.
 //
 // A Crowd runs all of these. A test that decides itself which requests are sent, or when, takes Clients and
 // Owners from a Session, which has the same history and checks.

@@ -128,6 +128,8 @@ const (
 	kindTrimmedFork  = "fork during a trim"
 	kindSeq          = "append with Stream-Seq"
 	kindStaleSeq     = "refused stale Stream-Seq"
+	kindPipeline     = "pipeline"
+	kindSeqPipeline  = "pipeline of a producer"
 	kindSubOffset    = "fork at a sub-offset"
 	kindExpiresAt    = "end at Stream-Expires-At"
 	kindFollowList   = "list of streams followed"
@@ -151,7 +153,7 @@ func Kinds() []string {
 		kindExpiry, kindSSE, kindLongPoll, kindListing, kindSnapshot, kindAttributes, kindBucketCreate, kindBucketDelete,
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
-		kindFollowList, kindFollowPrefix,
+		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
 	}
 }
 

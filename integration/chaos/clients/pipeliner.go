@@ -1,0 +1,145 @@
+package clients
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+
+	"ursula/integration/wire"
+)
+
+// pipeliner sends several appends on a connection without waiting for their responses. Append n is a line with the number n.
+// A producer resends all appends from the first unacknowledged one. Without producer headers, no append is sent twice.
+type pipeliner struct {
+	script
+	stream   string
+	kind     string
+	producer bool
+	next     int // the first append of the next pipeline
+	sent     pipelined
+}
+
+// maxPipeline is small enough for a server that commits the appends one by one to answer within the timeout.
+const maxPipeline = 6
+
+func newPipeliner(p person, producer bool) *pipeliner {
+	c := &pipeliner{script: script{person: p}, stream: "pipelined/plain", kind: kindPipeline, producer: producer}
+	if producer {
+		c.stream, c.kind = "pipelined/producer", kindSeqPipeline
+	}
+	c.plan, c.finish = c.choose, c.verify
+	c.then(http.MethodPut, c.stream, nil, c.expect("", http.StatusCreated, http.StatusOK))
+	return c
+}
+
+func (c *pipeliner) choose(context.Context) {
+	for range 2 { // the first may find the stream evicted from the cache, and then its appends are committed one by one
+		c.queue = append(c.queue, task{"pipeline to " + c.stream, c.send, c.accept})
+	}
+	if c.chance(8) {
+		c.verify()
+	}
+}
+
+// accept allows a duplicate at any time, because the server also resends a producer's appends.
+func (c *pipeliner) accept(reply wire.Reply) error {
+	if !reply.OK() {
+		return fmt.Errorf("%w: an append was refused, although all earlier ones were acknowledged", errAnswer)
+	}
+	c.world.notes.count(c.kind)
+	return nil
+}
+
+// storedStatus returns the status of an append that is not a duplicate.
+func (c *pipeliner) storedStatus() int {
+	if c.producer {
+		return http.StatusOK
+	}
+	return http.StatusNoContent
+}
+
+// send sends a pipeline, and returns its first failure, or else a success.
+func (c *pipeliner) send(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+	first, posts := c.next, make([]wire.Post, 2+c.random.IntN(maxPipeline-1))
+	for i := range posts {
+		if posts[i].Body = fmt.Appendln(nil, first+i); c.producer {
+			posts[i].Fields = wire.Producer("pipeliner", 0, first+i)
+		}
+		if first+i == len(c.sent) {
+			c.sent = append(c.sent, acknowledgement{})
+		}
+	}
+	replies, err := node.Pipeline(ctx, c.stream, posts)
+	c.record(first, replies)
+	for _, reply := range replies {
+		if !reply.OK() {
+			return reply, nil
+		}
+	}
+	if err != nil {
+		return wire.Reply{}, err
+	}
+	return replies[0], nil
+}
+
+// record notes the acknowledgements of a pipeline, and decides where the next one begins.
+func (c *pipeliner) record(first int, replies []wire.Reply) {
+	for i, reply := range replies {
+		ack := &c.sent[first+i]
+		if ack.received = ack.received || reply.OK(); reply.Status == c.storedStatus() {
+			ack.offset = reply.Next()
+		}
+	}
+	for c.next < len(c.sent) && (!c.producer || c.sent[c.next].received) {
+		c.next++
+	}
+}
+
+func (c *pipeliner) verify() {
+	read := func(ctx context.Context, node *wire.Client) (wire.Reply, error) { return node.ReadAll(ctx, c.stream) }
+	c.queue = append(c.queue, task{"GET " + c.stream, read, func(reply wire.Reply) error {
+		if !reply.OK() {
+			return errAnswer
+		}
+		return c.sent.check(string(reply.Body))
+	}})
+}
+
+// pipelined holds what is known about each append that was sent, by its number.
+type pipelined []acknowledgement
+
+type acknowledgement struct {
+	received bool
+	offset   string // after the append; empty if it was only acknowledged as a duplicate
+}
+
+// check compares a stream's content with the acknowledgements. An unacknowledged append may be missing, or be stored late.
+func (sent pipelined) check(content string) error {
+	stored, last, end := make([]bool, len(sent)), -1, int64(0)
+	for line := range strings.Lines(content) {
+		end += int64(len(line))
+		n, err := strconv.Atoi(strings.TrimSuffix(line, "\n"))
+		if err != nil || n < 0 || n >= len(sent) {
+			return fmt.Errorf("%w: the line %q was never sent", errAnswer, line)
+		}
+		switch at, _ := wire.Position(sent[n].offset); {
+		case stored[n]:
+			return fmt.Errorf("%w: pipelined append %d is stored twice", errAnswer, n)
+		case sent[n].received && n < last:
+			return fmt.Errorf("%w: pipelined append %d is stored after %d", errAnswer, n, last)
+		case sent[n].offset != "" && at != end:
+			return fmt.Errorf("%w: pipelined append %d ends at %d, but its response said %s", errAnswer, n, end, sent[n].offset)
+		case sent[n].received:
+			last = n
+		}
+		stored[n] = true
+	}
+	for n, ack := range sent {
+		if ack.received && !stored[n] {
+			return fmt.Errorf("%w: pipelined append %d is lost", errAnswer, n)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,25 @@
+package clients
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestTheCheckOfPipelinedAppends(t *testing.T) {
+	sent := pipelined{{true, "2_0"}, {}, {received: true}, {received: true}}
+	for content, want := range map[string]string{
+		"0 1 2 3 ":   "<nil>",
+		"0 2 3 ":     "<nil>",
+		"0 2 3 1 ":   "<nil>",
+		"0 3 2 ":     "2 is stored after 3",
+		"0 1 2 3 1 ": "1 is stored twice",
+		"0 1 3 ":     "2 is lost",
+		"1 0 2 3 ":   "0 ends at 4",
+		"0 2 3 4 ":   "never sent",
+	} {
+		if err := sent.check(strings.ReplaceAll(content, " ", "\n")); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", content, err, want)
+		}
+	}
+}
