@@ -51,7 +51,6 @@ func (a *asyncAppender) Prepare(response http.Header, request async.Request) asy
 	p.appender, p.request, p.completion = a, r, request.Completion
 	p.Context, p.Follows, p.Reply = r.Context(), request.Pipelined, p
 	if !p.prepare(t.name, request.Body) {
-		p.release()
 		return nil
 	}
 	h.setCommon(response, r)
@@ -60,20 +59,23 @@ func (a *asyncAppender) Prepare(response http.Header, request async.Request) asy
 	return p
 }
 
-// prepare authorizes the append and builds its command. If it returns false, the append holds no grant and no memory.
-func (p *asyncAppend) prepare(name stream.Name, data []byte) (ok bool) {
+// prepare authorizes the append and builds its command. If that fails or panics, it releases p.
+func (p *asyncAppend) prepare(name stream.Name, data []byte) (prepared bool) {
+	defer func() {
+		if !prepared {
+			p.body.mem.release()
+			p.grant.Cancel()
+			p.release()
+		}
+	}()
 	appends := p.appender.handler.appends
-	if p.grant, ok = appends.auth.try(p.request, access.Append, string(name)); !ok {
+	grant, allowed := appends.auth.try(p.request, access.Append, string(name), p.Follows)
+	if !allowed {
 		return false
 	}
 	p.Command.Op, p.Command.Name = stream.OpAppend, name
-	p.body = appends.bodies.arrivedBody(p.grant.Client, data)
-	if appends.prepare(&p.Command, &p.body, p.request) != nil {
-		p.body.release(true)
-		p.grant.Cancel()
-		return false
-	}
-	return true
+	p.grant, p.body = grant, appends.bodies.arrivedBody(grant.Client, data)
+	return appends.prepare(&p.Command, &p.body, p.request) == nil
 }
 
 // Submit implements async.Handler.

@@ -74,11 +74,11 @@ func (a authorizer) ask(r *http.Request, op access.Operation, name string) (acce
 }
 
 // try is ask for an event loop. It returns false, and has no effect, if ask would block or fail.
-func (a authorizer) try(r *http.Request, op access.Operation, name string) (access.Grant, bool) {
+func (a authorizer) try(r *http.Request, op access.Operation, name string, pipelined bool) (access.Grant, bool) {
 	if conns.From(r.Context()).IsSpare() {
 		return access.Grant{}, false
 	}
-	grant, ok := access.TryAllow(a.policy, r, op, name)
+	grant, ok := access.TryAllow(a.policy, r, op, name, pipelined)
 	if ok && !charge(r, &grant) {
 		grant.Cancel()
 		return access.Grant{}, false

@@ -56,7 +56,7 @@ func TestAnEdgeReadsItsOwnAsyncAppends(t *testing.T) {
 
 func TestAnEdgePassesTryAllowToItsPolicy(t *testing.T) {
 	for policy, want := range map[access.Policy]bool{access.AllowAll{}: true, refuses{access.ErrDenied}: false} {
-		if _, ok := access.TryAllow(oncePublic{Policy: policy}, nil, access.Append, "v1/a"); ok != want {
+		if _, ok := access.TryAllow(oncePublic{Policy: policy}, nil, access.Append, "v1/a", false); ok != want {
 			t.Errorf("%T: allowed %v", policy, ok)
 		}
 	}

@@ -125,6 +125,6 @@ func (p oncePublic) Allow(r *http.Request, op access.Operation, name string) (ac
 }
 
 // TryAllow implements access.Prompt.
-func (p oncePublic) TryAllow(r *http.Request, op access.Operation, name string) (access.Grant, bool) {
-	return access.TryAllow(p.Policy, r, op, name)
+func (p oncePublic) TryAllow(r *http.Request, op access.Operation, name string, pipelined bool) (access.Grant, bool) {
+	return access.TryAllow(p.Policy, r, op, name, pipelined)
 }

@@ -79,13 +79,16 @@ type Policy interface {
 type Prompt interface {
 	// TryAllow returns the grant that Allow would return, if it can do so without blocking. Otherwise, or if Allow
 	// would refuse, it returns false and has no effect.
-	TryAllow(r *http.Request, op Operation, name string) (Grant, bool)
+	//
+	// pipelined means that an earlier request of the same connection is in progress. The request then counts against
+	// rate limits, but not against concurrency limits, as if it had waited for its turn.
+	TryAllow(r *http.Request, op Operation, name string, pipelined bool) (Grant, bool)
 }
 
 // TryAllow calls the policy's TryAllow. It returns false if the policy is not a Prompt.
-func TryAllow(p Policy, r *http.Request, op Operation, name string) (Grant, bool) {
+func TryAllow(p Policy, r *http.Request, op Operation, name string, pipelined bool) (Grant, bool) {
 	if prompt, ok := p.(Prompt); ok {
-		return prompt.TryAllow(r, op, name)
+		return prompt.TryAllow(r, op, name, pipelined)
 	}
 	return Grant{}, false
 }
@@ -113,7 +116,7 @@ type AllowAll struct{}
 func (AllowAll) Allow(*http.Request, Operation, string) (Grant, error) { return Grant{}, nil }
 
 // TryAllow implements Prompt.
-func (AllowAll) TryAllow(*http.Request, Operation, string) (Grant, bool) { return Grant{}, true }
+func (AllowAll) TryAllow(*http.Request, Operation, string, bool) (Grant, bool) { return Grant{}, true }
 
 // Grant is a Policy's permission for one request. The zero value is the permission for a
 // request that needs no credential.

@@ -71,9 +71,13 @@ type entry struct {
 	budget   *budget
 	reserved *rate.Reservation // nil without a rate
 	followed int
+	rateOnly bool // the request does not count as open
 }
 
 func (e entry) release() {
+	if e.rateOnly {
+		return
+	}
 	e.budget.shard.Lock()
 	defer e.budget.shard.Unlock()
 	e.budget.open--
@@ -150,11 +154,11 @@ func newBudgets() *budgets {
 }
 
 // acquire charges a request to each of the client's accounts. name is the requested resource, and begins with its
-// bucket. Accounts whose limit applies to a different bucket are skipped.
+// bucket. Accounts whose limit applies to a different bucket are skipped. With rateOnly, so are concurrency limits.
 //
 // If any of the limits is reached, acquire charges nothing and returns an *access.Throttled. Otherwise it returns the
 // charges, which the caller must release when the request has ended.
-func (all *budgets) acquire(accounts []account, name string, clock func() time.Time) (entries, error) {
+func (all *budgets) acquire(accounts []account, name string, rateOnly bool, clock func() time.Time) (entries, error) {
 	if len(accounts) == 0 {
 		return nil, nil
 	}
@@ -168,7 +172,7 @@ func (all *budgets) acquire(accounts []account, name string, clock func() time.T
 		if a.bucket != "" && a.bucket != bucket {
 			continue
 		}
-		e, wait := all.shards[maphash.Comparable(all.seed, a)%shards].acquire(a, now)
+		e, wait := all.shards[maphash.Comparable(all.seed, a)%shards].acquire(a, rateOnly, now)
 		if wait > 0 {
 			acquired.refund(now)
 			return nil, &access.Throttled{After: wait}
@@ -191,7 +195,7 @@ func (all entries) refund(now time.Time) {
 
 // acquire charges a request to the account's budget, and returns the charge and a zero duration. If the budget's limit
 // on concurrency or rate is reached, it charges nothing, and returns how long the client should wait before it retries.
-func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
+func (s *budgetShard) acquire(a account, rateOnly bool, now time.Time) (entry, time.Duration) {
 	s.Lock()
 	defer s.Unlock()
 	b := s.of[a]
@@ -203,10 +207,10 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 		s.of[a] = b
 	}
 	b.setLimit(a.rule.limit.Load(), now)
-	if limit := b.limit.Concurrent; limit > 0 && b.open >= limit {
+	if limit := b.limit.Concurrent; !rateOnly && limit > 0 && b.open >= limit {
 		return entry{}, retryConcurrent
 	}
-	e := entry{budget: b}
+	e := entry{budget: b, rateOnly: rateOnly}
 	if b.rate != nil {
 		e.reserved = b.rate.ReserveN(now, 1)
 		if wait := e.reserved.DelayFrom(now); wait > 0 {
@@ -214,7 +218,9 @@ func (s *budgetShard) acquire(a account, now time.Time) (entry, time.Duration) {
 			return entry{}, wait
 		}
 	}
-	b.open++
+	if !rateOnly {
+		b.open++
+	}
 	return e, 0
 }
 

@@ -111,7 +111,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	further := access.IsFurther(r)
 	var acquired entries
 	if err == nil && !further && (isFirstCheck(r, op) || isSnapshotOrTrim(r, op)) && !isTransactionPart(r, name) {
-		acquired, err = g.budgets.acquire(who.accounts, name, g.options.Now)
+		acquired, err = g.budgets.acquire(who.accounts, name, false, g.options.Now)
 	}
 	if err != nil {
 		return access.Grant{}, g.refusals.record(who.subject, op, name, err)
@@ -130,7 +130,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 }
 
 // TryAllow implements access.Prompt, for single appends of clients that are in the cache.
-func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string) (access.Grant, bool) {
+func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string, pipelined bool) (access.Grant, bool) {
 	if op != access.Append || r.Method != http.MethodPost || isTransactionPart(r, name) {
 		return access.Grant{}, false
 	}
@@ -139,7 +139,7 @@ func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string) (acc
 	if who == nil || who.expired(now) || who.grants.Decide(op, name) != nil {
 		return access.Grant{}, false
 	}
-	acquired, err := g.budgets.acquire(who.accounts, name, func() time.Time { return now })
+	acquired, err := g.budgets.acquire(who.accounts, name, pipelined, func() time.Time { return now })
 	if err != nil {
 		return access.Grant{}, false
 	}

@@ -47,7 +47,7 @@ func TestTryAllowAgreesWithAllow(t *testing.T) {
 		}
 		credential, name := pick("ann", "ann", "bob", "bob", "", "forged", "unknown"), pick("v1/a", "v1/b", "v1/news", "open/a")
 		r, checked := loop.request(http.MethodPost, credential), loop.checked
-		got, ok := loop.TryAllow(r, access.Append, name)
+		got, ok := loop.TryAllow(r, access.Append, name, false)
 		if loop.checked != checked {
 			t.Fatal("TryAllow verified a credential, which may block")
 		}
