@@ -238,7 +238,7 @@ func (h *bucketHandler) createBucket(w http.ResponseWriter, r *http.Request, t t
 		err = h.buckets.Create(r.Context(), t.bucket, settings)
 	}
 	if err == nil {
-		w.Header()["Location"] = []string{h.public.base(r) + t.url}
+		w.Header()["Location"] = []string{h.public.base(r) + t.url()}
 		w.WriteHeader(http.StatusCreated)
 	}
 	return err

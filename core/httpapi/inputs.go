@@ -241,7 +241,7 @@ func isEscaped(pair string) bool {
 func checkPosition(query url.Values, t target) error {
 	switch {
 	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent
-		return fmt.Errorf("%w: in a bucket the offset is part of the path: %s/%s/{offset}", errParameter, t.url, t.part)
+		return fmt.Errorf("%w: in a bucket the offset is part of the path: %s/%s/{offset}", errParameter, t.url(), t.part)
 	case query.Has("record") && t.at != "":
 		return fmt.Errorf("%w: record excludes an offset", errParameter)
 	case query.Has("record"):

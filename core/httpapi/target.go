@@ -20,7 +20,6 @@ type target struct {
 	part   string      // subresource, "" without one
 	at     string      // the subresource's offset, from the path or, in the built-in bucket, from ?offset=; may be ""
 	affine bool        // the path has an affinity key
-	url    string      // path of the stream or bucket, percent-encoded
 	client string      // whose limits the request counts against (access.Grant.Client); set once it is allowed
 	signed bool        // the request was allowed by the token of a signed URL; set only for PUT of a stream
 }
@@ -81,7 +80,7 @@ func parseTarget(u *url.URL) (target, error) {
 		return target{}, err
 	case segments[0] == stream.DefaultBucket:
 		if len(segments) == 1 {
-			return target{bucket: stream.DefaultBucket, url: "/" + stream.DefaultBucket}, nil
+			return target{bucket: stream.DefaultBucket}, nil
 		}
 		if len(segments) == 2 && segments[1] == partBuckets {
 			return target{part: partBuckets}, nil
@@ -91,13 +90,21 @@ func parseTarget(u *url.URL) (target, error) {
 	return bucketTarget(segments[0], segments[1:])
 }
 
+// url returns the path of the stream or bucket, percent-encoded.
+func (t target) url() string {
+	if path, builtIn := strings.CutPrefix(string(t.name), stream.DefaultBucket+"/"); builtIn {
+		return escaped(Root + path)
+	}
+	return escaped("/" + cmp.Or(string(t.name), t.bucket))
+}
+
 // subresource returns the URL path of one of the stream's subresources. part is the subresource's name. at is an offset
 // and query is a query string; both may be empty. In the built-in bucket, the offset goes into the query. In other
 // buckets, it is the last path segment.
 func (t target) subresource(part, at, query string) string {
-	path := t.url + "/" + part
+	path := t.url() + "/" + part
 	if t.bucket == stream.DefaultBucket {
-		path = Root + reserved + "/" + part + "/" + strings.TrimPrefix(t.url, Root)
+		path = Root + reserved + "/" + part + "/" + strings.TrimPrefix(t.url(), Root)
 		if at != "" {
 			query, at = strings.TrimSuffix("offset="+at+"&"+query, "&"), ""
 		}
@@ -131,7 +138,6 @@ func builtInTarget(u *url.URL, path string) (t target, err error) {
 		return t, errNoRoute
 	}
 	t.name, err = streamName(path)
-	t.url = escaped(Root + path)
 	return t, err
 }
 
@@ -141,7 +147,7 @@ func bucketTarget(bucket string, path []string) (t target, err error) {
 	if !IsBucketName(bucket) {
 		return t, errBucketName
 	}
-	t = target{bucket: bucket, url: "/" + bucket}
+	t = target{bucket: bucket}
 	if len(path) == 0 {
 		return t, nil
 	}
@@ -155,7 +161,6 @@ func bucketTarget(bucket string, path []string) (t target, err error) {
 		return t, errNoRoute
 	}
 	t.name, err = bucketedName(bucket, path)
-	t.url = escaped("/" + string(t.name))
 	return t, err
 }
 
@@ -240,7 +245,7 @@ func tokenQuery(r *http.Request) string {
 // Location. Any other access token is left out, because it may belong to an application backend. The backend may pass
 // the Location on to its users, who must not get the backend's token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
-	location := base + t.url
+	location := base + t.url()
 	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // the token was in the URL, not in a header
 		location += "?" + tokenQuery(r)
 		head["Cache-Control"] = noStore
