@@ -34,6 +34,7 @@ type Log struct {
 
 	mu     sync.RWMutex // never held while waiting
 	index  index
+	cache  cache
 	stable values
 }
 
@@ -61,6 +62,9 @@ func (l *Log) bounds() (first, last uint64) {
 // GetLog implements raft.LogStore. It returns raft.ErrLogNotFound for an index
 // that the log does not hold. Data and Extensions must not be changed.
 func (l *Log) GetLog(i uint64, e *raft.Log) error {
+	if l.cached(i, e) {
+		return nil
+	}
 	p, ok := l.position(i)
 	for ok {
 		r, err := l.set.journal.ReadAt(p, nil)
@@ -77,6 +81,18 @@ func (l *Log) GetLog(i uint64, e *raft.Log) error {
 		}
 	}
 	return raft.ErrLogNotFound
+}
+
+func (l *Log) cached(i uint64, e *raft.Log) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.cache.get(i, e)
+}
+
+func (l *Log) resizeCache(limit int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cache.resize(limit)
 }
 
 func (l *Log) position(i uint64) (journal.Position, bool) {
@@ -102,7 +118,8 @@ func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 // StoreLogs implements raft.LogStore. The entries must be consecutive and
 // follow the last one, or overwrite the end of the log, or begin an empty log.
 // After an error some of the first entries may be stored. A full disk gives
-// journal.ErrNoSpace.
+// journal.ErrNoSpace. The log may keep Data and Extensions, so they must not be
+// changed afterwards.
 func (l *Log) StoreLogs(entries []*raft.Log) error {
 	l.turn.Lock()
 	defer l.turn.Unlock()
@@ -176,6 +193,7 @@ func (l *Log) stored(entries []*raft.Log, positions []journal.Position) {
 	for n, e := range entries {
 		l.index.add(e.Index, positions[n])
 	}
+	l.cache.add(entries)
 	l.mu.Unlock()
 	l.set.journal.Release(overwritten...)
 }
@@ -206,6 +224,7 @@ func (l *Log) delete(kind uint8, index, from, to uint64) error {
 	}
 	l.mu.Lock()
 	obsolete := l.cut(kind, index)
+	l.cache.clear()
 	l.mu.Unlock()
 	l.set.journal.Release(append(obsolete, positions...)...)
 	return nil

@@ -3,8 +3,8 @@
 // LogStore, StableStore and MonotonicLogStore.
 //
 // In memory a log takes 16 bytes for each entry: its position in the journal. Replay
-// rebuilds the positions. Entries are read from the journal's files, of which the
-// operating system has the newest part in memory.
+// rebuilds the positions. The last few entries of each log are cached, up to 8 MiB for all
+// logs. Other entries are read from the journal's files.
 //
 // Invariants:
 //   - The entries of a log have consecutive indexes.
@@ -84,8 +84,20 @@ func (s *Set) log(group uint32) *Log {
 	if l == nil {
 		l = &Log{set: s, group: group, stable: make(values)}
 		s.logs[group] = l
+		s.shareCache(l)
 	}
 	return l
+}
+
+// shareCache gives a new log its share of cacheBytes, and reduces those of the others if necessary.
+func (s *Set) shareCache(added *Log) {
+	n := len(s.logs)
+	added.resizeCache(cacheShare(n))
+	if n > 1 && cacheShare(n) < cacheShare(n-1) {
+		for _, l := range s.logs {
+			l.resizeCache(cacheShare(n))
+		}
+	}
 }
 
 func (s *Set) attach(l *Log) {
