@@ -16,12 +16,13 @@ const (
 
 // Group is the raft.Transport of one group. A server's id and its address are its node id.
 type Group struct {
-	t        *Transport
-	id       uint32
-	consumer chan raft.RPC
-	given    chan given    // requests that Raft's main loop has, in the order of consumer
-	done     chan struct{} // closed by Close
-	answered chan struct{} // closed when all of them are answered
+	t         *Transport
+	id        uint32
+	consumer  chan raft.RPC
+	given     chan given            // requests that Raft's main loop has, in the order of consumer
+	responses chan raft.RPCResponse // to the requests in given, in the same order
+	done      chan struct{}         // closed by Close
+	answered  chan struct{}         // closed when all of them are answered
 
 	heartbeat atomic.Pointer[func(raft.RPC)]
 	check     atomic.Pointer[func() error]
@@ -53,7 +54,7 @@ func (t *Transport) Group(id uint32) *Group {
 	}
 	g := &Group{
 		t: t, id: id, consumer: make(chan raft.RPC, groupQueue), given: make(chan given, groupQueue),
-		done: make(chan struct{}), answered: make(chan struct{}),
+		responses: make(chan raft.RPCResponse, groupQueue), done: make(chan struct{}), answered: make(chan struct{}),
 	}
 	if t.closed {
 		g.closed = true

@@ -98,7 +98,6 @@ type given struct {
 	conn   *transport.Conn
 	header wire.Header
 	term   uint64 // of an AppendEntries, else 0
-	answer chan raft.RPCResponse
 }
 
 // give puts a request into the queue of Raft's main loop. It does not wait, and returns false
@@ -112,9 +111,8 @@ func (g *Group) give(r given, command any) bool {
 	if g.closed || len(g.given) == cap(g.given) {
 		return false
 	}
-	r.answer = make(chan raft.RPCResponse, 1)
 	select {
-	case g.consumer <- raft.RPC{Command: command, RespChan: r.answer}:
+	case g.consumer <- raft.RPC{Command: command, RespChan: g.responses}:
 	default:
 		return false
 	}
@@ -123,19 +121,15 @@ func (g *Group) give(r given, command any) bool {
 }
 
 // answer sends the answers of Raft's main loop to the peers. One goroutine for a group is
-// enough, because the loop answers in the order of its queue.
+// enough, because the loop answers each request once, in the order of its queue. The loop never
+// blocks on g.responses, which has as much capacity as g.given.
 func (g *Group) answer() {
 	defer close(g.answered)
 	for {
 		select {
-		case r := <-g.given:
-			select {
-			case a := <-r.answer:
-				buggify.Delay("rafttransport: between Raft's response and sending it")
-				g.respond(r, g.checked(a))
-			case <-g.done:
-				g.respond(r, raft.RPCResponse{Error: raft.ErrRaftShutdown})
-			}
+		case a := <-g.responses:
+			buggify.Delay("rafttransport: between Raft's response and sending it")
+			g.respond(<-g.given, g.checked(a))
 		case <-g.done:
 			for len(g.given) > 0 { // give adds none to a closed group
 				g.respond(<-g.given, raft.RPCResponse{Error: raft.ErrRaftShutdown})
