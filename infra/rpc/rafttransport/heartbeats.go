@@ -31,7 +31,8 @@ type heartbeats struct {
 
 // round is the heartbeats that share a message. It is a transport.Waiter.
 type round struct {
-	from      string // node id of the peer
+	from      string         // node id of the peer
+	header    raft.RPCHeader // of the peer's responses
 	sent      message.Heartbeats
 	confirmed message.Confirmations
 	err       error
@@ -51,9 +52,10 @@ func (g *Group) sendHeartbeat(target raft.ServerAddress, args *raft.AppendEntrie
 		return r.err
 	}
 	if r.confirmed.Has(i) {
-		*resp = raft.AppendEntriesResponse{RPCHeader: header(r.from), Term: args.Term, Success: true}
+		*resp = raft.AppendEntriesResponse{RPCHeader: r.header, Term: args.Term, Success: true}
 		return nil
 	}
+	g.forgetAccepted(r.from)
 	return g.call(c, message.KindAppendEntries, transport.Urgent, args, resp)
 }
 
@@ -67,7 +69,7 @@ func (t *Transport) join(c *transport.Conn, h message.GroupTerm) (r *round, i in
 	defer t.heartbeats.mu.Unlock()
 	r = t.heartbeats.collecting[c]
 	if r == nil || len(r.sent) == message.MaxHeartbeats {
-		r = &round{from: c.Peer().Node, done: make(chan struct{})}
+		r = &round{from: c.Peer().Node, header: header(c.Peer().Node), done: make(chan struct{})}
 		t.heartbeats.collecting[c] = r
 		wait := heartbeatPeriod - time.Duration(time.Now().UnixNano())%heartbeatPeriod
 		time.AfterFunc(wait, func() { t.sendRound(c, r) })

@@ -34,6 +34,9 @@ type pipeline struct {
 	last    lastRequest
 	sending bool    // Raft's last request is not in the outbox yet
 	ahead   *future // in queue, and not yet asked for by Raft
+
+	accepted followerState // according to the last answer; zero if unknown
+	skipped  int           // requests that were skipped in a row
 }
 
 func newPipeline(g *Group, c *transport.Conn) *pipeline {
@@ -49,6 +52,9 @@ func newPipeline(g *Group, c *transport.Conn) *pipeline {
 // answer. Like Group.AppendEntries it may shorten args.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	limit(args)
+	if p.skip(args) {
+		return &future{p: p, args: args, resp: resp}, nil // never consumed, because it is no contact
+	}
 	buggify.Delay("rafttransport: before Raft adopts a request ahead")
 	if f := p.adopt(args); f != nil {
 		return f, nil
@@ -186,7 +192,10 @@ func (f *future) Answered(m transport.Message) {
 	f.finish(err)
 	f.p.mu.Lock()
 	defer f.p.mu.Unlock()
-	f.ready = true
+	f.ready, f.p.accepted = true, followerState{}
+	if err == nil && f.resp.Success {
+		f.p.accepted = stateAfter(f.args)
+	}
 	f.p.deliver()
 }
 
