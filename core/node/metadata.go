@@ -82,13 +82,15 @@ func (r ClusterMetadata) NextHere(ctx context.Context, version uint64) (value []
 	waiting, cancel := context.WithTimeout(ctx, metadataWait)
 	defer cancel()
 	for {
-		applied := g.Raft.Applied() // before the value: what is applied later ends the wait
-		g.View(func(m *stream.Machine) { value, now = m.Metadata(r.key) })
+		value, now, changed := g.Raft.Replica().WatchMetadata(r.key)
 		if now > version || waiting.Err() != nil {
 			return value, now, nil
 		}
-		if err := g.Raft.WaitApplied(waiting, applied+1); err != nil && waiting.Err() == nil {
-			return nil, version, err
+		select {
+		case <-changed:
+		case <-waiting.Done():
+		case <-g.Raft.Closed():
+			return nil, version, group.ErrShutdown
 		}
 	}
 }

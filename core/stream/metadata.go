@@ -64,6 +64,9 @@ func (m *Machine) Metadata(key string) (value []byte, version uint64) {
 	return r.value, r.version
 }
 
+// MetadataVersion returns a number that rises whenever a metadata entry gets a new version.
+func (m *Machine) MetadataVersion() uint64 { return m.lastVersion }
+
 // EachMetadata calls fn with the metadata entries whose keys begin with prefix, in order,
 // until fn returns false.
 func (m *Machine) EachMetadata(prefix string, fn func(key string, value []byte, version uint64) bool) {

@@ -41,6 +41,9 @@ type Replica struct {
 	half       atomic.Pointer[stream.Child] // likewise, of machine.Child()
 	level      atomic.Int64                 // likewise, of machine.Level()
 
+	// metadataSet is closed and replaced when a metadata entry may have a new version. It is guarded by mu.
+	metadataSet chan struct{}
+
 	// events is a buffer that ApplyEntry reuses for every log entry.
 	events []stream.Event
 }
@@ -49,7 +52,7 @@ type Replica struct {
 // starts as a follower, and so evicts bytes as soon as they are flushed (see Lead). That keeps the replay of a long log
 // from filling the memory.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
-	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group)}
+	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group), metadataSet: make(chan struct{})}
 	r.machine.Own(share)
 	r.machine.KeepFlushed(false)
 	return r
@@ -77,6 +80,21 @@ func (r *Replica) View(read func(*stream.Machine)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	read(r.machine)
+}
+
+// WatchMetadata returns a metadata entry (see stream.Machine.Metadata), and a channel that is closed when the entry may
+// have a later version. Appends do not close the channel.
+func (r *Replica) WatchMetadata(key string) (value []byte, version uint64, changed <-chan struct{}) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	value, version = r.machine.Metadata(key)
+	return value, version, r.metadataSet
+}
+
+// wakeMetadataWatchers closes the channel that WatchMetadata has returned. The caller holds the write lock.
+func (r *Replica) wakeMetadataWatchers() {
+	close(r.metadataSet)
+	r.metadataSet = make(chan struct{})
 }
 
 // Streams returns the number of streams, and the number of expired streams that are still retained. It never blocks.
@@ -145,7 +163,7 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 		return nil, err
 	}
 	r.machine.Admit(missing)
-	before := r.machine.Memory()
+	before, metadata := r.machine.Memory(), r.machine.MetadataVersion()
 	changed, failed := false, error(nil)
 	err := stream.EachInBatch(entry, func(c *stream.Command) {
 		var result stream.Result
@@ -157,6 +175,9 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 			failed = result.Err
 		}
 	})
+	if r.machine.MetadataVersion() != metadata {
+		r.wakeMetadataWatchers()
+	}
 	if changed {
 		r.backlog.add(index, r.machine.Time())
 	}
@@ -207,6 +228,7 @@ func (r *Replica) Restore(m *stream.Machine) {
 	r.machine = m
 	m.Own(r.initialSlots)
 	m.KeepFlushed(r.leads)
+	r.wakeMetadataWatchers()
 	r.count()
 	r.mu.Unlock()
 	r.observer.Restored(grown)

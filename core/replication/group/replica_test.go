@@ -148,3 +148,27 @@ func TestALoadCountsWhatWasAppended(t *testing.T) {
 		t.Errorf("two minutes later: %+v", got)
 	}
 }
+
+func TestMetadataWatchersWakeOnlyForMetadata(t *testing.T) {
+	r := group.NewReplica(0, slot.All(), &grouptest.Recorder{})
+	wakes := func(change func()) bool {
+		_, _, changed := r.WatchMetadata("key")
+		change()
+		select {
+		case <-changed:
+			return true
+		default:
+			return false
+		}
+	}
+	set := stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{Sets: []stream.MetadataSet{{Key: "key", Value: []byte("x")}}}}
+	if !wakes(func() { apply(t, r, set) }) {
+		t.Error("a new value woke nobody")
+	}
+	if wakes(func() { apply(t, r, creation("v1/a"), addition("v1/a", "x")) }) {
+		t.Error("an append woke the watcher")
+	}
+	if !wakes(func() { r.Restore(stream.OldestMachine(0)) }) {
+		t.Error("a Raft snapshot woke nobody")
+	}
+}

@@ -237,6 +237,9 @@ func (e *Engine) Close() (err error) {
 	return err
 }
 
+// Closed returns a channel that Close closes.
+func (e *Engine) Closed() <-chan struct{} { return e.leadership.closed }
+
 func (e *Engine) stopTransport() {
 	if to, ok := e.options.Transport.(waitingTransport); ok {
 		to.Quit()
