@@ -3,7 +3,9 @@ package forward
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/buggify"
@@ -18,9 +20,16 @@ type Notices struct {
 	calls rpc.Caller
 	nodes func(group uint32) []string
 
+	armed  atomic.Bool // send is scheduled, and has not taken any group yet
+	shards [noticeShards]noticeShard
+}
+
+// noticeShards is the number of locks over which groups are spread, so that their commits do not contend for one.
+const noticeShards = 16
+
+type noticeShard struct {
 	mu     sync.Mutex
-	groups map[uint32]struct{} // groups with a commit since the last notice
-	armed  bool
+	groups []uint32 // groups with a commit since the last notice, each once
 }
 
 // noticeDelay is how long a commit notice is held back, so that the notices of many groups share one message. If a
@@ -30,17 +39,19 @@ const noticeDelay = 2 * time.Millisecond
 // NewNotices returns the notice sender of node n. The nodes function returns the other nodes that have a replica of a
 // group.
 func NewNotices(n Node, calls rpc.Caller, nodes func(group uint32) []string) *Notices {
-	return &Notices{node: n, calls: calls, nodes: nodes, groups: make(map[uint32]struct{})}
+	return &Notices{node: n, calls: calls, nodes: nodes}
 }
 
 // Committed records that a group which this node leads has committed an entry. It schedules a notice, which is a
 // message that tells the group's followers the new commit index. It does not block.
 func (n *Notices) Committed(group uint32) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.groups[group] = struct{}{}
-	if !n.armed {
-		n.armed = true
+	s := &n.shards[group%noticeShards]
+	s.mu.Lock()
+	if !slices.Contains(s.groups, group) {
+		s.groups = append(s.groups, group)
+	}
+	s.mu.Unlock()
+	if !n.armed.Load() && n.armed.CompareAndSwap(false, true) {
 		time.AfterFunc(noticeDelay, n.send)
 	}
 }
@@ -52,20 +63,23 @@ func (n *Notices) send() {
 	}
 }
 
-func (n *Notices) take() map[uint32]struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	groups := n.groups
-	n.groups = make(map[uint32]struct{}, len(groups))
-	n.armed = false
+func (n *Notices) take() (groups []uint32) {
+	n.armed.Store(false) // first, so that a commit which the loop misses schedules another notice
+	for i := range n.shards {
+		s := &n.shards[i]
+		s.mu.Lock()
+		groups = append(groups, s.groups...)
+		s.groups = s.groups[:0]
+		s.mu.Unlock()
+	}
 	return groups
 }
 
 // encode builds the message for each follower node, with the commit positions of the given groups. It omits a group
 // that is replicating another log entry, because Raft sends the commit index along with that entry.
-func (n *Notices) encode(groups map[uint32]struct{}) map[string][]byte {
+func (n *Notices) encode(groups []uint32) map[string][]byte {
 	payloads := make(map[string][]byte)
-	for id := range groups {
+	for _, id := range groups {
 		g := n.node.Local(id)
 		if g == nil {
 			continue

@@ -92,3 +92,25 @@ func TestNoNotice(t *testing.T) {
 		}
 	})
 }
+
+func TestConcurrentCommitsAreEachNoticedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node, calls := &fakeNode{groups: map[uint32]*fakeLocal{}}, &fakeCalls{}
+		var want []uint32
+		for id := range uint32(200) {
+			node.groups[id], want = leading(1), append(want, id)
+		}
+		n := forward.NewNotices(node, calls, func(uint32) []string { return []string{"b"} })
+		for _, id := range want { // some commit just when a notice is sent
+			time.AfterFunc(time.Duration(id%5)*time.Millisecond, func() { n.Committed(id) })
+		}
+		time.Sleep(time.Second)
+		var all []byte
+		for _, m := range calls.messages() {
+			all = append(all, m.payload...)
+		}
+		if got := groupsOf(all); !slices.Equal(got, want) {
+			t.Errorf("notices for groups %v", got)
+		}
+	})
+}

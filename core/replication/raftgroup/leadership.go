@@ -30,7 +30,7 @@ type leadership struct {
 
 	mu   sync.Mutex
 	open chan struct{} // closed while leadership is held
-	held uint64        // the term in which leadership is held; 0 when it is not
+	held atomic.Uint64 // the term in which leadership is held, or 0; written under mu
 }
 
 func newLeadership(changed func(bool)) *leadership {
@@ -108,25 +108,20 @@ const transferPause = 10 * time.Millisecond
 
 func (l *leadership) set(term uint64) {
 	l.mu.Lock()
-	before := l.held
+	before := l.held.Swap(term)
 	switch {
 	case before == 0 && term != 0:
 		close(l.open)
 	case before != 0 && term == 0:
 		l.open = make(chan struct{})
 	}
-	l.held = term
 	l.mu.Unlock()
 	if before != term {
 		l.changed(term != 0)
 	}
 }
 
-func (l *leadership) term() uint64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.held
-}
+func (l *leadership) term() uint64 { return l.held.Load() }
 
 // wait returns nil once this node may serve as the leader. While the group has no leader, wait blocks until one is
 // elected. If another node leads, which otherLeader reports by returning that node's id, wait returns group.ErrNoLeader
@@ -134,7 +129,7 @@ func (l *leadership) term() uint64 {
 func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-chan struct{})) error {
 	for {
 		l.mu.Lock()
-		open, held := l.open, l.held
+		open, held := l.open, l.held.Load()
 		l.mu.Unlock()
 		if held != 0 {
 			return nil

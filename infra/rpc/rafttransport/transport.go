@@ -73,8 +73,7 @@ func New(links *transport.Transport, o Options) *Transport {
 	}
 	t := &Transport{
 		links: links, options: o, snapshots: links.Service(rpc.ServiceSnapshot), groups: map[uint32]*Group{},
-		acknowledged: acknowledged{newest: map[logOf]position{}},
-		heartbeats:   heartbeats{collecting: map[*transport.Conn]*round{}},
+		heartbeats: heartbeats{collecting: map[*transport.Conn]*round{}},
 	}
 	t.done.Go(t.acceptSnapshots)
 	links.HandleRaw(t.receive)
@@ -119,8 +118,9 @@ type Acknowledgement struct {
 	Term, Index uint64
 }
 
-// acknowledged holds the newest acknowledgement of each data directory and group.
-type acknowledged struct {
+// acknowledged holds the newest acknowledgement of each data directory and group. It is sharded by
+// group, so that the readers of different connections rarely contend.
+type acknowledged [16]struct {
 	mu     sync.Mutex
 	newest map[logOf]position
 }
@@ -132,21 +132,27 @@ type logOf struct {
 
 // Acknowledged returns the acknowledgements since New.
 func (t *Transport) Acknowledged() []Acknowledgement {
-	a := &t.acknowledged
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	all := make([]Acknowledgement, 0, len(a.newest))
-	for of, end := range a.newest {
-		all = append(all, Acknowledgement{of.disk, of.group, end.term, end.index})
+	var all []Acknowledgement
+	for i := range t.acknowledged {
+		shard := &t.acknowledged[i]
+		shard.mu.Lock()
+		for of, end := range shard.newest {
+			all = append(all, Acknowledgement{of.disk, of.group, end.term, end.index})
+		}
+		shard.mu.Unlock()
 	}
 	return all
 }
 
 func (a *acknowledged) note(of logOf, end position) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if before := a.newest[of]; end.term > before.term || end.term == before.term && end.index > before.index {
-		a.newest[of] = end
+	shard := &a[of.group%uint32(len(a))]
+	shard.mu.Lock()
+	defer shard.mu.Unlock()
+	if shard.newest == nil {
+		shard.newest = make(map[logOf]position)
+	}
+	if before := shard.newest[of]; end.term > before.term || end.term == before.term && end.index > before.index {
+		shard.newest[of] = end
 	}
 }
 
