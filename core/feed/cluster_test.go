@@ -655,3 +655,13 @@ func (w *world) rareFault() bool {
 	}
 	return w.fault()
 }
+
+func TestAnUnusedFeedDoesNotPollTheReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer run(t, feed.New(feed.Options{}), feed.Cluster{Self: "1", Bus: new(interests), HasAll: func() bool {
+			t.Error("the replicas were polled")
+			return true
+		}})()
+		time.Sleep(5 * time.Second)
+	})
+}

@@ -64,7 +64,7 @@ func (r *rereader) run(ctx context.Context, c *Cluster) {
 		case <-r.gap:
 			r.doubt(func(stream.Name) bool { return false })
 		case <-tick.C:
-			if !r.tracker.current() && !c.HasAll() {
+			if r.hub.topics.Load() > 0 && !r.tracker.current() && !c.HasAll() {
 				r.doubt(c.Has)
 			}
 		case <-ctx.Done():

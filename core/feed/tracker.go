@@ -170,7 +170,10 @@ func (t *tracker) run(ctx context.Context, c *Cluster) {
 func (t *tracker) plan(c *Cluster, start func(*peer)) {
 	var nodes []string
 	var groups []uint32
-	if !c.HasAll() {
+	t.mu.Lock()
+	wanted, version := len(t.wanted) > 0, t.version
+	t.mu.Unlock()
+	if wanted && !c.HasAll() { // HasAll visits every group
 		nodes, groups = c.Nodes(), c.Groups()
 	}
 	t.mu.Lock()
@@ -199,7 +202,7 @@ func (t *tracker) plan(c *Cluster, start func(*peer)) {
 			start(t.peers[id])
 		}
 	}
-	t.groups, t.planned = groups, t.version
+	t.groups, t.planned = groups, version
 	t.move()
 }
 
