@@ -35,6 +35,8 @@ const (
 	changesPause  = 100 * time.Millisecond // between two calls of Changes
 	noticeEvery   = 250 * time.Millisecond
 	noticeBatch   = 128 // deletions in a notice
+
+	syncFeatureVersion = 2 // all nodes that support it have rpc.Sync
 )
 
 type listenRequest struct {
@@ -93,12 +95,13 @@ func EdgeSync(sync Sync, f *feed.Feed, subscribe func(subject string, receive fu
 
 // FeedServer serves the feed of a node to earlier nodes and edges. All exported fields are required.
 type FeedServer struct {
-	Feed  *feed.Feed
-	Node  feed.Node
-	Peers func() []string // the other nodes
-	Calls rpc.Caller
-	Mux   rpc.Mux
-	Bus   interface {
+	Feed           *feed.Feed
+	Node           feed.Node
+	Peers          func() []string // the other nodes
+	FeatureVersion func() uint64   // of the cluster
+	Calls          rpc.Caller
+	Mux            rpc.Mux
+	Bus            interface {
 		HasSubscribers(subject string) bool
 		PublishRaw(subject string, message []byte)
 		Dropped() uint64 // tail events that were not sent
@@ -115,6 +118,7 @@ func (s *FeedServer) Run(ctx context.Context) {
 	listenCall.Handle(s.Mux, func(_ context.Context, node string, _ listenRequest) (bool, error) { return s.listen(ctx, node), nil })
 	s.work.Go(func() { s.sendNotices(ctx) })
 	s.sendResyncs(ctx)
+	<-ctx.Done()
 	s.mu.Lock() // from now on, listen starts nothing
 	s.listeners = nil
 	s.mu.Unlock()
@@ -172,8 +176,12 @@ func (s *FeedServer) sendChanges(ctx context.Context, node string, queue *feed.Q
 
 // sendResyncs names the groups that this node has begun to lead, and all that it leads after it has
 // dropped events. Without it, an earlier node notices a lost last event only after 15 s.
+// Each poll visits every group, so it returns once the cluster can have no such node.
 func (s *FeedServer) sendResyncs(ctx context.Context) {
 	for led, dropped := map[uint32]bool{}, uint64(0); backoff.Sleep(ctx, noticeEvery) == nil; {
+		if s.FeatureVersion() >= syncFeatureVersion {
+			return
+		}
 		if now := s.Bus.Dropped(); now != dropped {
 			dropped = now
 			clear(led)

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,6 +44,8 @@ func TestNoticesAreThoseOfTheRelease(t *testing.T) {
 
 // earlier stands for the nodes and edges of 0.2. It records what is sent to them.
 type earlier struct {
+	version atomic.Uint64 // the cluster's feature version
+
 	rpc.Caller
 	mu       sync.Mutex
 	handlers map[rpc.Method]rpc.Handler
@@ -96,7 +99,8 @@ func serving(t *testing.T, test func(*testing.T, *feed.Feed, *earlier)) {
 			e.do(func() { all = []feed.Replica{{Group: 'a', Leads: e.leads}} })
 			return all
 		}}
-		go (&FeedServer{Feed: f, Node: node, Peers: func() []string { return []string{"2"} }, Calls: e, Mux: e, Bus: e}).Run(t.Context())
+		e.version.Store(1)
+		go (&FeedServer{Feed: f, Node: node, Peers: func() []string { return []string{"2"} }, Calls: e, Mux: e, Bus: e, FeatureVersion: e.version.Load}).Run(t.Context())
 		synctest.Wait()
 		test(t, f, e)
 	})
@@ -132,6 +136,14 @@ func TestAnEarlierNodeIsToldOfANewLeader(t *testing.T) {
 		e.expect(t)
 		e.do(func() { e.leads = true })
 		e.expect(t, `12 "a\x00\x00\x00"`)
+	})
+}
+
+func TestResyncsStopOnceAllNodesSync(t *testing.T) {
+	serving(t, func(t *testing.T, _ *feed.Feed, e *earlier) {
+		e.version.Store(2)
+		e.do(func() { e.leads = true })
+		e.expect(t)
 	})
 }
 

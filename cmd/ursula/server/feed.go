@@ -37,7 +37,10 @@ func (m *member) startFeed(f *feed.Feed, relay natsd.StartRelay, tune func(*nats
 	self := feed.Node{ID: m.id, Replicas: m.feedReplicas, Send: func(e *stream.Event) { bus.Publish(0, 0, []stream.Event{*e}) }}
 	serve := f.Serve(self)
 	m.Links.Handle(rpc.Sync, serve)
-	m.Go((&compat.FeedServer{Feed: f, Node: self, Peers: m.Links.PeerIDs, Calls: m.Links, Mux: m.Links, Bus: bus}).Run)
+	m.Go((&compat.FeedServer{
+		Feed: f, Node: self, Peers: m.Links.PeerIDs, Calls: m.Links, Mux: m.Links, Bus: bus,
+		FeatureVersion: func() uint64 { return m.Members.List().FeatureVersion() },
+	}).Run)
 
 	remote := compat.NodeSync(syncOver(m.Links), f, m.Links, m.Links)
 	m.Go(runFeed(f, m.id, m.node, bus, func() []string { return append(m.Links.PeerIDs(), m.id) },
