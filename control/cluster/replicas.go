@@ -15,8 +15,10 @@ import (
 type replicas struct{ node *node.Node }
 
 // View implements reconciler.Groups.
-func (r replicas) View() (all []placement.Replica) {
-	for _, e := range r.node.Host().Replicas() {
+func (r replicas) View() []placement.Replica {
+	engines := r.node.Host().Replicas()
+	all := make([]placement.Replica, 0, len(engines))
+	for _, e := range engines {
 		v := e.View()
 		var load group.Load
 		var stored group.StorePosition

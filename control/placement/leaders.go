@@ -78,8 +78,8 @@ func (p *movePlanner) balance() {
 // leaderBalancer evens out leaderships. It refers to members by their index in the eligible slice.
 type leaderBalancer struct {
 	*movePlanner
-	eligible []string    // members that may lead
-	groups   [][][]Group // groups[i][j] lists the groups that member i leads and member j could lead
+	eligible []string     // members that may lead
+	groups   [][][]*Group // groups[i][j] lists the groups that member i leads and member j could lead
 	moved    map[uint32]bool
 }
 
@@ -92,15 +92,16 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 			b.eligible = append(b.eligible, m.ID)
 		}
 	}
-	b.groups = make([][][]Group, len(b.eligible))
+	b.groups = make([][][]*Group, len(b.eligible))
 	for from := range b.groups {
-		b.groups[from] = make([][]Group, len(b.eligible))
+		b.groups[from] = make([][]*Group, len(b.eligible))
 	}
-	for _, g := range p.led() {
+	led := p.led()
+	for i, g := range led {
 		from, counted := position[g.Leader]
 		for _, id := range g.Voters {
 			if to, able := position[id]; counted && able && p.canLead(g, p.member(id)) {
-				b.groups[from][to] = append(b.groups[from][to], g)
+				b.groups[from][to] = append(b.groups[from][to], &led[i])
 			}
 		}
 	}
@@ -120,7 +121,7 @@ func (b *leaderBalancer) step() bool {
 			for i, to := range chain[1:] {
 				g := b.groups[chain[i]][to][0]
 				b.moved[g.ID] = true
-				b.transfer(g, b.eligible[to], "balance")
+				b.transfer(*g, b.eligible[to], "balance")
 			}
 			return true
 		}

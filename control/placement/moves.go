@@ -75,7 +75,8 @@ func (p *movePlanner) plan(g Group, k Kind, id, why string) {
 
 // led returns the groups that are led by a reachable member and have no planned move yet. Only these groups can be
 // given a move.
-func (p *movePlanner) led() (groups []Group) {
+func (p *movePlanner) led() []Group {
+	groups := make([]Group, 0, len(p.Groups))
 	for _, g := range p.Groups {
 		if g.Leader != "" && p.member(g.Leader).Reachable && !p.busy[g.ID] {
 			groups = append(groups, g)

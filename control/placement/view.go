@@ -160,7 +160,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 			Cold: report.Cold, Health: report.Health, Bill: report.Bill, Volume: report.Volume,
 		})
 	}
-	a := assembly{led: map[uint32]claim{}, logs: map[uint32]map[string]Log{}}
+	a := assembly{led: make(map[uint32]claim, len(own)), logs: make(map[uint32]map[string]Log, len(own))}
 	for id, report := range reports {
 		a.add(id, report)
 	}
@@ -171,6 +171,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	for _, o := range own {
 		replicas[o.Group] = o
 	}
+	v.Groups = slices.Grow(v.Groups, len(replicas))
 	for _, o := range replicas {
 		g := a.group(o)
 		g.Slots, g.Into = slots.of(g.ID)
@@ -214,6 +215,7 @@ func (a *assembly) group(own Replica) Group {
 	g := Group{ID: own.Group, Leader: c.leader, LeaderReported: true, Settled: c.Settled, Voters: c.Voters, Learners: c.Learners, Load: c.Load, Stored: c.Stored}
 	logs := a.logs[own.Group]
 	g.Lag = make(map[string]uint64, len(logs))
+	g.Open = slices.Grow(g.Open, len(logs))
 	for id, l := range logs {
 		g.Open = append(g.Open, id)
 		if l.Last > 0 { // an empty log means that this replica has received nothing from the leader yet
