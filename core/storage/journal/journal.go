@@ -112,7 +112,7 @@ func (j *Journal) start(replay Replay) error {
 	}
 	j.generation++
 	for shard := range j.options.Shards {
-		s, err := j.createSegment(shard, min(firstSegmentBytes, j.options.SegmentBytes))
+		s, err := j.createSegment(shard, min(firstSegmentBytes, j.options.SegmentBytes), frameSizes{})
 		if err != nil {
 			return fmt.Errorf("journal: first segment: %w", err)
 		}
@@ -199,7 +199,6 @@ const (
 	segmentOverhead   = headerSize + frameHeaderSize + sealSize // of one frame
 	firstSegmentBytes = 1 << 20                                 // a start waits for this much to be zeroed
 	maxFrameBytes     = 4 << 20                                 // beyond this only a single Append makes a frame larger
-	zeroChunk         = 1 << 20
 )
 
 // Options say where the journal lies and how it behaves. FS, Dir and Shards

@@ -33,11 +33,12 @@ func parseSegmentName(name string) (number uint64, ok bool) {
 	return number, err == nil
 }
 
-// segment is one file. The header and the name never change. The mutex opening guards
+// segment is one file. The header, name and zeroed never change. The mutex opening guards
 // file, and the registry's mutex guards the fields after it.
 type segment struct {
 	header
-	name string
+	name   string
+	zeroed bool // its blocks were written in advance, not only allocated
 
 	opening sync.Mutex
 	file    vfs.File

@@ -126,6 +126,7 @@ type room struct {
 	free     int64         // bytes of records that the current segment still takes
 	spare    *segment      // follows the current one
 	least    int64         // bytes of records that the spare must take; mostly 0
+	expected frameSizes    // of the frames that the spare will take
 	wanted   bool          // tend must prepare a spare
 	missing  error         // why the last attempt failed
 	tried    time.Time     // when it failed
@@ -228,7 +229,7 @@ func (w *Writer) advance(size int64) error {
 	}
 	w.journal.registry.retired(w.current, w.offset+sealSize)
 	w.journal.poke()
-	w.current, w.offset = next, headerSize
+	w.current, w.offset, w.written = next, headerSize, blockBytes
 	w.journal.segmentsChanged()
 	return nil
 }
@@ -247,7 +248,7 @@ func (w *Writer) takeSpare(size int64) (*segment, error) {
 		}
 	}
 	next := w.room.spare
-	w.room.spare = nil
+	w.room.spare, w.room.expected = nil, w.sizes
 	w.want()
 	return next, nil
 }

@@ -109,7 +109,7 @@ func (w *Writer) prepareSpare() {
 		return
 	}
 	w.mu.Lock()
-	wanted, small, least := w.room.wanted, w.room.spare, w.room.least
+	wanted, small, least, expected := w.room.wanted, w.room.spare, w.room.least, w.room.expected
 	if wanted {
 		w.room.spare = nil
 	}
@@ -117,7 +117,7 @@ func (w *Writer) prepareSpare() {
 	if !wanted {
 		return
 	}
-	s, err := w.journal.createSpare(w.shard, least, small)
+	s, err := w.journal.createSpare(w.shard, least, small, expected)
 	w.setSpare(s, err)
 	if err != nil {
 		w.journal.segmentsChanged()
@@ -158,7 +158,7 @@ func (w *Writer) setSpare(s *segment, err error) {
 // accepted already, or helps to free the journal. Without such an append the spare takes just
 // the reserve: Reserve refuses new work then, but deletions go on, however many it takes to free
 // the disk.
-func (j *Journal) createSpare(shard int, least int64, small *segment) (*segment, error) {
+func (j *Journal) createSpare(shard int, least int64, small *segment, expected frameSizes) (*segment, error) {
 	if err := j.failed(); err != nil {
 		return nil, err
 	}
@@ -174,7 +174,7 @@ func (j *Journal) createSpare(shard int, least int64, small *segment) (*segment,
 	if full != nil {
 		capacity = need + j.options.ReserveBytes
 	}
-	s, err := j.createSegment(shard, capacity)
+	s, err := j.createSegment(shard, capacity, expected)
 	if err == nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrClosed) {
 		return s, errors.Join(full, err)
 	}
@@ -216,7 +216,7 @@ func (j *Journal) roomForReserve() bool {
 
 // createSegment makes a segment of zeros behind a header. It gets its name when
 // its bytes are durable, so a segment with an invalid header is damaged.
-func (j *Journal) createSegment(shard int, capacity int64) (*segment, error) {
+func (j *Journal) createSegment(shard int, capacity int64, expected frameSizes) (*segment, error) {
 	h, err := j.nextHeader(shard, capacity)
 	if err != nil {
 		return nil, err
@@ -226,15 +226,15 @@ func (j *Journal) createSegment(shard int, capacity int64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = errors.Join(j.fill(f, h), f.Close())
-	if err != nil {
+	zeroed, err := j.fill(f, h, expected)
+	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, errors.Join(err, j.fs.Remove(draft))
 	}
-	return j.publish(draft, h)
+	return j.publish(draft, h, zeroed)
 }
 
 // publish gives a finished segment its name and opens it for appending.
-func (j *Journal) publish(draft string, h header) (*segment, error) {
+func (j *Journal) publish(draft string, h header, zeroed bool) (*segment, error) {
 	name := filepath.Join(j.options.Dir, segmentName(h.number, segmentSuffix))
 	if err := vfs.Publish(j.fs, draft, name); err != nil {
 		return nil, err
@@ -243,7 +243,7 @@ func (j *Journal) publish(draft string, h header) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &segment{header: h, name: name, file: f, size: int64(h.capacity)}
+	s := &segment{header: h, name: name, zeroed: zeroed, file: f, size: int64(h.capacity)}
 	j.registry.add(s)
 	return s, nil
 }
@@ -262,26 +262,4 @@ func (j *Journal) nextHeader(shard int, capacity int64) (header, error) {
 		shards:     uint32(j.options.Shards),
 		capacity:   uint32(capacity),
 	}, nil
-}
-
-// fill writes zeros in chunks and syncs each one, so that neither an appender's sync nor
-// Close waits for a whole segment.
-func (j *Journal) fill(f vfs.File, h header) error {
-	zeros := make([]byte, min(zeroChunk, h.capacity))
-	for at := int64(0); at < int64(h.capacity); at += int64(len(zeros)) {
-		if j.stopping() {
-			return ErrClosed
-		}
-		chunk := zeros[:min(int64(len(zeros)), int64(h.capacity)-at)]
-		if _, err := f.WriteAt(chunk, at); err != nil {
-			return err
-		}
-		if err := f.Sync(); err != nil {
-			return err
-		}
-	}
-	if _, err := f.WriteAt(h.encode(), 0); err != nil {
-		return err
-	}
-	return f.Sync()
 }

@@ -28,6 +28,8 @@ type Writer struct {
 	// Owned by the leader.
 	current  *segment
 	offset   int64
+	written  int64 // end of the blocks that the header, frames and their padding have filled
+	sizes    frameSizes
 	sequence uint64
 	buffer   []byte
 	batches  []*batch
@@ -45,7 +47,7 @@ type batch struct {
 }
 
 func newWriter(j *Journal, shard int, first *segment) *Writer {
-	w := &Writer{journal: j, shard: shard, current: first, offset: headerSize}
+	w := &Writer{journal: j, shard: shard, current: first, offset: headerSize, written: blockBytes}
 	w.changed.L = &w.mu
 	w.room.segment, w.room.free = first.number, w.freeBytes()
 	w.room.wanted = true
@@ -206,7 +208,7 @@ func (w *Writer) commit(size int64) error {
 	}
 	w.encode()
 	began := time.Now()
-	if _, err := w.current.file.WriteAt(w.buffer, w.offset); err != nil {
+	if _, err := w.current.file.WriteAt(w.pad(), w.offset); err != nil {
 		return w.journal.fail(err)
 	}
 	if err := w.current.file.Sync(); err != nil {
@@ -239,6 +241,7 @@ func (w *Writer) account(size int64, took time.Duration) {
 		records += len(b.records)
 	}
 	w.offset += int64(len(w.buffer))
+	w.sizes.add(size)
 	w.sequence++
 	j := w.journal
 	j.registry.grew(w.current, records, size)

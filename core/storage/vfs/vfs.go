@@ -63,6 +63,12 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
+	// WriteUncached is WriteAt for bytes that will not be read soon. It bypasses the page cache if the system
+	// can, which takes an address, length and offset of whole blocks. No other call on the file may run meanwhile.
+	WriteUncached(p []byte, at int64) (int, error)
+	// Allocate gives an empty file a size and the disk space for it, without writing. The file reads as zeros.
+	// Not every file system supports it.
+	Allocate(size int64) error
 	// Sync makes the bytes and the size durable. Times and other attributes
 	// need not be.
 	Sync() error

@@ -57,6 +57,15 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return written, err
 }
 
+// WriteUncached implements vfs.File.
+func (f *file) WriteUncached(p []byte, off int64) (int, error) { return f.WriteAt(p, off) }
+
+// Allocate implements vfs.File. It takes space, fails and survives a crash like a write of zeros.
+func (f *file) Allocate(size int64) error {
+	_, err := f.WriteAt(make([]byte, size), 0)
+	return err
+}
+
 // writeShort does what a rule with Short asks for: a part, then the error.
 func (f *file) writeShort(p []byte, off int64, short *shortWrite) (int, error) {
 	f.fs.mu.Lock()

@@ -1,0 +1,83 @@
+package journal
+
+import (
+	"errors"
+	"syscall"
+
+	"ursula/core/storage/vfs"
+)
+
+const (
+	blockBytes = 4 << 10   // of common file systems
+	zeroChunk  = 1 << 20   // zeros in one write while a segment is prepared
+	zeroAhead  = 256 << 10 // the most zeros that follow a frame
+
+	// largeFrame is the average size of frames from which writing each block twice costs more than the metadata update
+	// that it saves each sync.
+	largeFrame = 64 << 10
+)
+
+// frameSizes is a moving average over about the last 16 frames.
+type frameSizes struct{ average int64 }
+
+func (f *frameSizes) add(bytes int64) { f.average += (bytes - f.average) / 16 }
+
+func (f frameSizes) large() bool { return f.average >= largeFrame }
+
+// fill gives a new segment its space and its header, durably. The rest reads as zeros. fill reports whether it has
+// written those, which it avoids for large frames.
+func (j *Journal) fill(f vfs.File, h header, expected frameSizes) (zeroed bool, err error) {
+	size := int64(h.capacity)
+	if zeroed = !expected.large(); !zeroed {
+		err = f.Allocate(size)
+		zeroed = err != nil && !errors.Is(err, syscall.ENOSPC) // unsupported, or else the writes fail too
+	}
+	if zeroed {
+		err = j.writeZeros(f, size)
+	}
+	if err != nil {
+		return false, err
+	}
+	first := make([]byte, min(blockBytes, size)) // a whole block, for the reason given at pad
+	copy(first, h.encode())
+	if _, err := f.WriteAt(first, 0); err != nil {
+		return false, err
+	}
+	return zeroed, f.Sync()
+}
+
+// writeZeros syncs each chunk, so that neither an appender's sync nor Close waits for a whole segment.
+func (j *Journal) writeZeros(f vfs.File, size int64) error {
+	zeros := make([]byte, min(zeroChunk, size))
+	for at := int64(0); at < size; at += zeroChunk {
+		if j.stopping() {
+			return ErrClosed
+		}
+		if _, err := f.WriteUncached(zeros[:min(zeroChunk, size-at)], at); err != nil {
+			return err
+		}
+		if err := f.Sync(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pad returns the frame in the buffer, followed by the zeros to write with it. They replace only zeros.
+//
+// The first write to a block fills it, because the kernel would otherwise read the block from disk first. In a segment
+// that was only allocated, small frames write further ahead, so that few of their syncs update metadata.
+func (w *Writer) pad() []byte {
+	end := w.offset + int64(len(w.buffer))
+	if end <= w.written {
+		return w.buffer
+	}
+	unit := int64(blockBytes)
+	if !w.current.zeroed && !w.sizes.large() {
+		unit = zeroAhead
+	}
+	w.written = min((end+unit-1)/unit*unit, int64(w.current.capacity))
+	all := append(w.buffer, make([]byte, w.written-end)...)
+	w.buffer = all[:len(w.buffer)]
+	return all
+}

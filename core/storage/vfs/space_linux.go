@@ -1,0 +1,58 @@
+package vfs
+
+import (
+	"cmp"
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// WriteUncached implements File.
+func (f file) WriteUncached(p []byte, at int64) (int, error) {
+	if f.setDirect(true) != nil { // the file system has no direct I/O
+		return f.WriteAt(p, at)
+	}
+	n, err := f.WriteAt(p, at)
+	if err := f.setDirect(false); err != nil {
+		return n, err
+	}
+	if errors.Is(err, unix.EINVAL) { // not aligned as this device requires
+		return f.WriteAt(p, at)
+	}
+	return n, err
+}
+
+func (f file) setDirect(on bool) error {
+	return f.control("fcntl", func(fd uintptr) error {
+		flags, err := unix.FcntlInt(fd, unix.F_GETFL, 0)
+		if err != nil {
+			return err
+		}
+		if flags &^= unix.O_DIRECT; on {
+			flags |= unix.O_DIRECT
+		}
+		_, err = unix.FcntlInt(fd, unix.F_SETFL, flags)
+		return err
+	})
+}
+
+// Allocate implements File.
+func (f file) Allocate(size int64) error {
+	return f.system.retry(func() error {
+		return f.control("fallocate", func(fd uintptr) error { return unix.Fallocate(int(fd), 0, 0, size) })
+	})
+}
+
+// control makes a system call with the file's descriptor.
+func (f file) control(op string, call func(fd uintptr) error) error {
+	conn, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closed := conn.Control(func(fd uintptr) { err = call(fd) })
+	if err = cmp.Or(closed, err); err != nil {
+		return &os.PathError{Op: op, Path: f.Name(), Err: err}
+	}
+	return nil
+}

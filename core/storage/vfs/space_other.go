@@ -1,0 +1,11 @@
+//go:build !linux
+
+package vfs
+
+import "errors"
+
+// WriteUncached implements File.
+func (f file) WriteUncached(p []byte, at int64) (int, error) { return f.WriteAt(p, at) }
+
+// Allocate implements File.
+func (file) Allocate(int64) error { return errors.ErrUnsupported }
