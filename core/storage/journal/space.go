@@ -51,11 +51,7 @@ func (j *Journal) Held() (disk, live int64) {
 // Short reports whether the disk had no room for a segment at the last attempt to make one.
 // Releasing records helps.
 func (j *Journal) Short() bool {
-	return slices.ContainsFunc(j.writers, func(w *Writer) bool {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		return w.room.missing != nil
-	})
+	return slices.ContainsFunc(j.writers, func(w *Writer) bool { return w.short.Load() })
 }
 
 func (j *Journal) segmentsChanged() {
@@ -128,7 +124,7 @@ type room struct {
 	least    int64         // bytes of records that the spare must take; mostly 0
 	expected frameSizes    // of the frames that the spare will take
 	wanted   bool          // tend must prepare a spare
-	missing  error         // why the last attempt failed
+	missing  error         // why the last attempt failed; see setMissing
 	tried    time.Time     // when it failed
 	prepared chan struct{} // closed when the attempt under way ends
 }
@@ -148,6 +144,9 @@ func (w *Writer) ReserveHalf(n int64) error {
 }
 
 func (w *Writer) reserve(n, keep int64) error {
+	if n <= w.Limit() && !w.short.Load() { // every request comes here, so the usual case takes no lock
+		return nil
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.roomAhead() >= n+w.queued+keep {
@@ -200,6 +199,12 @@ func (w *Writer) want() {
 	w.room.wanted = true
 	w.room.prepared = make(chan struct{})
 	w.journal.poke()
+}
+
+// setMissing records the outcome of an attempt to make a spare. The caller holds w.mu.
+func (w *Writer) setMissing(err error) {
+	w.room.missing = err
+	w.short.Store(err != nil)
 }
 
 func (w *Writer) noSpace() error { return fmt.Errorf("%w: %w", ErrNoSpace, w.room.missing) }

@@ -131,7 +131,7 @@ func (w *Writer) keepSmallSpare() bool {
 	if !w.room.wanted || w.room.spare == nil || w.room.least != 0 {
 		return false
 	}
-	if w.room.missing = w.journal.roomFor(w.journal.options.SegmentBytes); w.room.missing == nil {
+	if w.setMissing(w.journal.roomFor(w.journal.options.SegmentBytes)); w.room.missing == nil {
 		return false
 	}
 	w.room.wanted, w.room.tried = false, time.Now()
@@ -143,7 +143,8 @@ func (w *Writer) keepSmallSpare() bool {
 func (w *Writer) setSpare(s *segment, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.room.spare, w.room.missing, w.room.wanted = s, err, false
+	w.room.spare, w.room.wanted = s, false
+	w.setMissing(err)
 	if err != nil {
 		w.room.tried = time.Now()
 	}

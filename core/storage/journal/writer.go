@@ -4,6 +4,7 @@ import (
 	"errors"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,6 +16,7 @@ import (
 type Writer struct {
 	journal *Journal
 	shard   int
+	short   atomic.Bool // room.missing is not nil; readable without mu
 
 	mu      sync.Mutex
 	changed sync.Cond // the queue shrank or the lead was given up
