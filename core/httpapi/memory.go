@@ -245,6 +245,16 @@ func (s *reservation) endTransfer() (evicted bool) {
 	return s.transfer != nil && !s.noWait && s.transfer.reset(nil) // a request that never waits is never evicted
 }
 
+// isEvicted reports whether another request has aborted this one to get its memory.
+func (s *reservation) isEvicted() bool {
+	if s.transfer == nil {
+		return false
+	}
+	s.memory.mu.Lock()
+	defer s.memory.mu.Unlock()
+	return s.transfer.evicted
+}
+
 // release returns all memory.
 func (s *reservation) release() {
 	if s.transfer == nil {

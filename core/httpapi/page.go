@@ -49,6 +49,7 @@ type pageWriter struct {
 	pieceBytes   int64
 	uncompressed bool
 	errs         errorWriter
+	bursts       writev.Bursts
 }
 
 // load reserves memory for a page and reads its first piece. Call it before writing the response headers, so that a
@@ -109,11 +110,13 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 	parts := body.parts()
 	body.describe(w.Header(), parts)
 	w.WriteHeader(http.StatusOK)
-	conn, client := writev.Of(r), newWriteDeadline(w, mem)
-	defer client.finish(mem)
+	out := download{w: w, conn: writev.Of(r), client: newWriteDeadline(w, mem), mem: mem}
+	if body.compressor == nil && body.lines == nil {
+		out.bursts = &p.bursts
+	}
+	defer out.close()
 	for {
-		mem.markProgress(client)
-		if conn.Send(w, parts) != nil {
+		if out.send(page, parts) != nil {
 			panic(http.ErrAbortHandler) // otherwise net/http would treat the response as complete
 		}
 		if !page.Last() && mem.endTransfer() { // the time to fetch a piece must not count as a stall of the client

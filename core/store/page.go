@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"ursula/core/stream"
+	"ursula/core/stream/ring"
 )
 
 // PieceBytes is the usual size of a piece.
@@ -16,11 +17,13 @@ type Piece struct {
 	Parts [][]byte // adjacent, in order; not to be modified, valid until Release
 	Free  func()   // releases the parts' memory; may be nil
 	Ends  []uint64 // where messages within Parts end, if the reader asked for that; not of a JSON stream
+
+	Blocks []*ring.Block // parts that are stored in these never change, even after Release
 }
 
 // Release ends the use of Parts, which it drops. A second call does nothing.
 func (p *Piece) Release() {
-	p.Parts = nil
+	p.Parts, p.Blocks = nil, nil
 	if p.Free != nil {
 		p.Free()
 		p.Free = nil
@@ -151,6 +154,9 @@ func (p *Page) begin(first *Piece) error {
 
 // Last reports whether the current piece is the last one.
 func (p *Page) Last() bool { return p.at == p.Next }
+
+// Remaining returns the number of bytes after the current piece.
+func (p *Page) Remaining() uint64 { return p.Next - p.at }
 
 // Extend adds new bytes to a page that ends at the tail.
 func (p *Page) Extend(data []byte, tail uint64) {

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"ursula/core/stream/ring"
 )
 
 // Span is a part of a read plan. Exactly one of three fields says where its bytes are: Hot (in memory), Cold (in a cold
@@ -12,7 +14,8 @@ type Span struct {
 	From uint64
 	To   uint64
 
-	Hot       [][]byte // shares the stream's memory; never changes
+	Hot       [][]byte      // shares the stream's memory; never changes
+	Blocks    []*ring.Block // the large allocations among those of Hot; nil in a plan from another node
 	Cold      *Cold
 	Inherited *Fork // read [From, To) of Inherited.Source, incarnation SourceID
 }

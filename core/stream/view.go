@@ -121,7 +121,7 @@ func (s *state) plan(from, to uint64, limit int) (Plan, error) {
 	s.planInherited(&p, to)
 	s.planCold(&p, min(to, s.hot.Start()))
 	if p.To < to {
-		p.add(Span{From: p.To, To: to, Hot: s.hot.Slice(nil, p.To, to)})
+		p.add(Span{From: p.To, To: to, Hot: s.hot.Slice(nil, p.To, to), Blocks: s.hot.Blocks(p.To, to)})
 	}
 	return p, nil
 }

@@ -17,7 +17,7 @@
 // connection arrives while MaxRefused spare ones are already open, or accepting a connection fails.
 //
 // The listener configures each socket so that the kernel queues only about maxUnsent bytes for a client that does not
-// read its responses.
+// read its responses. A few large responses at a time raise that limit (writev.Burst).
 //
 // The HTTP server must report which connections are idle. It either calls Conn.MarkIdle and Conn.MarkActive, or uses
 // TrackState as its http.Server.ConnState.

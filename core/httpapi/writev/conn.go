@@ -6,6 +6,8 @@
 // slices, and sends everything with one writev. The function Of returns nil for HTTP/2, where several requests write at
 // a time, and for TLS; a nil Conn does not buffer.
 //
+// A Burst sends a large response with a larger send window, and without copying.
+//
 // A write fails if the client does not read for too long (package pace).
 package writev
 
@@ -114,12 +116,20 @@ func (c *Conn) Send(w io.Writer, pieces [][]byte) error {
 	if c == nil {
 		return send(w, pieces, func([]byte) {})
 	}
-	c.buffering = true
-	err := send(w, pieces, func(piece []byte) { c.piece = piece })
-	if flushed := c.flush(); err == nil {
+	buffered, err := c.collect(w, pieces)
+	if _, flushed := pace.Send(c.Conn, buffered); err == nil {
 		err = flushed
 	}
 	return err
+}
+
+// collect writes pieces to w, and returns the writes to c that result, without sending them.
+func (c *Conn) collect(w io.Writer, pieces [][]byte) (net.Buffers, error) {
+	c.buffering = true
+	err := send(w, pieces, func(piece []byte) { c.piece = piece })
+	buffered := c.buffered
+	c.buffering, c.piece, c.buffered = false, nil, nil
+	return buffered, err
 }
 
 func send(w io.Writer, pieces [][]byte, announce func([]byte)) error {
@@ -171,12 +181,4 @@ func (c *Conn) tryWrite(p []byte) (int, error) {
 // isSuffix reports whether p is the last len(p) bytes of piece itself, at the same addresses, and not a copy of them.
 func isSuffix(p, piece []byte) bool {
 	return len(p) > 0 && len(p) <= len(piece) && &p[len(p)-1] == &piece[len(piece)-1]
-}
-
-func (c *Conn) flush() error {
-	c.buffering, c.piece = false, nil
-	buffered := c.buffered
-	c.buffered = nil
-	_, err := pace.Send(c.Conn, buffered)
-	return err
 }

@@ -171,6 +171,7 @@ func (p *piece) span(ctx context.Context, r *Range, plan *Plan, s *stream.Span) 
 		return p.cold(ctx, r, plan.Objects, s)
 	}
 	p.Parts, p.to = append(p.Parts, s.Hot...), s.To
+	p.Blocks = append(p.Blocks, s.Blocks...)
 	p.addEnds(plan.Ends, s.From, s.To)
 	return nil
 }

@@ -10,10 +10,12 @@ type chunk struct {
 	start uint64
 	data  []byte
 	ends  []uint32
+	block *Block // the allocation of data; nil for a small chunk
 }
 
 func newChunk(start uint64, capacity int) chunk {
-	return chunk{start: start, data: make([]byte, 0, capacity)}
+	data, block := allocate(capacity)
+	return chunk{start: start, data: data, block: block}
 }
 
 func (c *chunk) end() uint64 { return c.start + uint64(len(c.data)) }

@@ -68,6 +68,16 @@ func (b *Buffer) Slice(dst [][]byte, from, to uint64) [][]byte {
 	return dst
 }
 
+// Blocks returns the large allocations that hold bytes of [from, to).
+func (b *Buffer) Blocks(from, to uint64) (blocks []*Block) {
+	for i := b.find(from); i < len(b.chunks) && b.chunks[i].start < to; i++ {
+		if block := b.chunks[i].block; block != nil {
+			blocks = append(blocks, block)
+		}
+	}
+	return blocks
+}
+
 // Ends appends to dst the positions in (from, to] at which records end, and returns the extended dst.
 func (b *Buffer) Ends(dst []uint64, from, to uint64) []uint64 {
 	for i := b.find(from); i < len(b.chunks) && b.chunks[i].start < to; i++ {
