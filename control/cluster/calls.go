@@ -94,6 +94,10 @@ func ServeGroups(links *transport.Transport, nodes, edges *forward.Server) {
 		})
 	}
 	links.HandlePromptly(rpc.ReadIndex, nodes.ReadIndexPromptly)
+	links.HandlePromptly(rpc.Advance, func(from string, payload []byte) ([]byte, bool) {
+		answer, err := nodes.Advance(context.Background(), from, payload)
+		return answer, err == nil
+	})
 	links.HandleLater(rpc.Propose, func(from string, payload []byte, reply *transport.Reply) bool {
 		return server(from).Begin(payload, reply)
 	})

@@ -26,6 +26,7 @@ type transfer struct {
 	// wait makes the call, and has it made again if need be. It is bound once: one for
 	// each call would be an allocation.
 	wait func(fd uintptr) bool
+	once func(fd uintptr) // likewise, but never waits
 }
 
 // New returns nil for a connection that is no socket.
@@ -41,6 +42,7 @@ func New(c net.Conn) *Conn {
 	d := &Conn{Conn: c, raw: raw, reading: transfer{call: Read}, writing: transfer{call: Write}}
 	d.reading.wait = func(fd uintptr) bool { return d.reading.attempt(fd) != syscall.EAGAIN }
 	d.writing.wait = func(fd uintptr) bool { return d.writing.attempt(fd) != syscall.EAGAIN }
+	d.writing.once = func(fd uintptr) { _ = d.writing.attempt(fd) }
 	return d
 }
 
@@ -79,12 +81,23 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 	return n, failed("write", err)
 }
 
-// TryWrite writes as much of p as the socket has room for at once.
-func (c *Conn) TryWrite(p []byte) (n int, err error) { return TryWrite(c.raw, p) }
+// TryWrite writes as much of p as the socket has room for at once. It counts as the one goroutine that writes.
+func (c *Conn) TryWrite(p []byte) (n int, err error) {
+	w := &c.writing
+	w.p = p
+	closed := c.raw.Control(w.once)
+	w.p = nil
+	return tried(w.n, w.err, closed)
+}
 
 // TryWrite writes as much of p as a socket has room for at once. It ignores write deadlines.
 func TryWrite(to syscall.RawConn, p []byte) (n int, err error) {
 	closed := to.Control(func(fd uintptr) { n, err = Write(fd, p) })
+	return tried(n, err, closed)
+}
+
+// tried returns the outcome of a write that must not wait. closed is the error of RawConn.Control.
+func tried(n int, err, closed error) (int, error) {
 	switch {
 	case closed != nil:
 		return 0, closed

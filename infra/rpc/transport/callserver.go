@@ -13,7 +13,7 @@ import (
 // There are three ways to answer a call: Prompt, Later and Handler. The first that takes it
 // does.
 
-// Prompt answers a call on the goroutine that reads the connection, so it must not block. The
+// Prompt answers a call, or takes a notice, on the goroutine that reads the connection, so it must not block. The
 // payload is valid until it returns. If ok is false, the next way is tried.
 type Prompt func(from string, payload []byte) (answer []byte, ok bool)
 
@@ -84,12 +84,15 @@ func (s *callServer) receive(m Message) error {
 
 func (s *callServer) promptly(m Message) (answered bool, err error) {
 	p := s.t.prompts[m.Channel].Load()
-	if p == nil || m.Kind != wire.Call {
+	if p == nil {
 		return false, nil
 	}
 	answer, ok := (*p)(s.c.peer.Node, m.body)
 	if !ok || len(answer) > wire.MaxBody {
 		return false, nil
+	}
+	if m.Kind == wire.Tell {
+		return true, nil
 	}
 	return true, s.c.Answer(m.Answer(0), func(b []byte) ([]byte, error) { return append(b, answer...), nil })
 }
