@@ -29,10 +29,12 @@ type conn struct {
 	// While the state is lent, these belong to the other goroutine.
 	input   input
 	output  output
-	first   exchange // the current request, or the first of a pipeline
-	closing bool     // no further request is served
+	private *exchange // nil, or unused at the moment; see exchange.private
+	closing bool      // no further request is served
 
-	cancel context.CancelFunc // of the requests' context; nil before the first request
+	ctx    context.Context // of its requests
+	cancel context.CancelFunc
+	remote string
 }
 
 type state uint8
@@ -50,9 +52,12 @@ const (
 const restWait = 10 * time.Millisecond
 
 func newConn(l *loop, tracked trackedConn) *conn {
-	c := &conn{server: l.server, loop: l, net: tracked}
+	c := &conn{server: l.server, loop: l, net: tracked, remote: tracked.RemoteAddr().String()}
 	c.output.open(tracked)
 	c.input.open(tracked, c.output.conn.Direct(), l)
+	c.ctx, c.cancel = context.WithCancel(c.server.ctx)
+	c.ctx = context.WithValue(c.ctx, http.LocalAddrContextKey, tracked.LocalAddr()) // as net/http does
+	c.ctx = conns.Context(writev.Context(c.ctx, c.output.conn), tracked)
 	return c
 }
 
@@ -101,16 +106,12 @@ func (c *conn) advance() {
 	}
 	if len(c.input.bytes()) == 0 {
 		c.net.MarkIdle(c.loop.now)
-		if c.server.isDraining() {
-			c.end()
-			return
-		}
 	}
 	if c.readable && c.input.canGrow() && len(c.input.bytes()) < maxHead+maxBody { // more holds a whole request
 		c.readable = !c.input.tryRead() || c.more
 	}
 	switch c.input.skipLineEnds(); {
-	case len(c.input.bytes()) == 0 && (c.input.err != nil || c.isOverdue()):
+	case len(c.input.bytes()) == 0 && (c.input.err != nil || c.isOverdue() || c.server.isDraining() && c.net.CloseIdle()):
 		c.end()
 	case len(c.input.bytes()) == 0:
 		c.await(c.server.options.IdleTimeout)
@@ -123,29 +124,25 @@ func (c *conn) advance() {
 
 // dispatch decides who serves the request at the start of the input.
 func (c *conn) dispatch() {
-	if c.cancel == nil {
-		var ctx context.Context
-		ctx, c.cancel = context.WithCancel(c.server.ctx)
-		ctx = context.WithValue(ctx, http.LocalAddrContextKey, c.net.LocalAddr()) // as net/http does
-		c.first.conn = c
-		c.first.request.start(writev.Context(conns.Context(ctx, c.net), c.output.conn), c.net.RemoteAddr().String())
-	}
-	err := c.first.parse(c.input.bytes())
-	offer := err == nil && c.loop.handler != nil && c.first.isPost()
-	whole := err == nil && c.first.size() <= len(c.input.bytes())
+	x := c.loop.newExchange(c)
+	err := x.parse(c.input.bytes())
+	offer := err == nil && c.loop.handler != nil && x.isPost()
+	whole := err == nil && x.size() <= len(c.input.bytes())
 	if (err == errIncomplete || offer && !whole) && c.input.canGrow() && !c.isOverdue() {
+		x.release()
 		c.await(restWait)
 		return
 	}
 	c.deadline = time.Time{}
 	switch {
 	case err != nil:
+		x.release()
 		c.handOver()
-	case offer && whole && c.pipeline.prepare(c):
+	case offer && whole && c.pipeline.prepare(x):
 		c.state = submitted
 	default:
 		c.state = lent
-		c.server.workers.serve(c)
+		c.server.workers.serve(x)
 	}
 }
 
@@ -203,8 +200,5 @@ func (c *conn) detach() {
 	c.input.release()
 	if c.timer != nil {
 		c.timer.Stop()
-	}
-	if c.cancel != nil {
-		c.cancel()
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"ursula/core/httpapi/async"
 )
 
-// exchange is a request with its response.
+// exchange is a request with its response. A loop reuses exchanges for all of its connections, which keeps them in the
+// CPU's cache, and keeps idle connections small.
 type exchange struct {
 	conn         *conn
 	request      request
@@ -17,6 +18,32 @@ type exchange struct {
 
 	responder async.Responder // nil unless the loop's handler has the request
 	completed bool
+
+	// private keeps the exchange with its connection once Options.Handler has seen it. A reference that outlives the
+	// handler, such as a reverse proxy's to the body, must never reach another client's request.
+	private bool
+}
+
+func (l *loop) newExchange(c *conn) *exchange {
+	if x := c.private; x != nil {
+		c.private = nil
+		return x
+	}
+	x, ok := l.exchanges.Get().(*exchange)
+	if !ok {
+		x = new(exchange)
+	}
+	x.conn = c
+	x.request.start(c.ctx, c.remote)
+	return x
+}
+
+func (x *exchange) release() {
+	if x.private {
+		x.conn.private = x
+	} else {
+		x.conn.loop.exchanges.Put(x)
+	}
 }
 
 // parse parses the head at the beginning of data. The errors are those of request.parse.
@@ -37,6 +64,7 @@ func (x *exchange) serve() (ok bool) {
 	c.input.takeRequest(x.head, x.isPost())
 	r.Body = x.body.open(&c.input, x.length)
 	x.response.start(x)
+	x.private, x.response.upload = true, &x.body
 	c.server.options.Handler.ServeHTTP(&x.response, r)
 	return x.response.finish() && x.body.drop()
 }

@@ -13,11 +13,13 @@ import (
 )
 
 // loop is an event loop. In each round it reads the sockets with new input, submits their appends together, and writes
-// the responses of those that have completed. Other goroutines use only its mailbox and largeBlocks.
+// the responses of those that have completed. Other goroutines use only its mailbox, conns, largeBlocks and exchanges.
 type loop struct {
 	mailbox
 	server  *Server
 	handler async.Handler // nil if Options.Async is
+
+	conns int // how many it has; guarded by Server.mu
 
 	polled  map[uint32]*conn // by the key of their events
 	lastKey uint32
@@ -25,7 +27,7 @@ type loop struct {
 
 	largeBlocks atomic.Int32 // held by its connections; see input.grow
 	pipelined   int          // requests in progress that follow another one on their connection
-	exchanges   sync.Pool    // of *exchange, for those requests
+	exchanges   sync.Pool    // of *exchange
 }
 
 func newLoop(s *Server) *loop {
@@ -47,11 +49,16 @@ func (l *loop) start(sockets bool) {
 	go l.run()
 }
 
+// yieldEvery is how often a loop yields its processor. If all loops are busy, the goroutines that they have woken would
+// otherwise wait until the scheduler preempts one. A yield in every round costs a thread's wake-up each time.
+const yieldEvery = 2 * time.Millisecond
+
 func (l *loop) run() {
 	if l.poller != nil {
 		defer l.poller.Close()
 	}
 	var messages []message
+	var yielded time.Time
 	for {
 		events := l.wait()
 		buggify.Delay("lean: before a round")
@@ -66,7 +73,10 @@ func (l *loop) run() {
 			return
 		}
 		l.submit()
-		runtime.Gosched() // the goroutines that the round has started may have no other processor
+		if l.now.Sub(yielded) > yieldEvery {
+			yielded = l.now
+			runtime.Gosched()
+		}
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // Limits on the requests that this package serves itself. A request that exceeds any of them goes to net/http.
@@ -15,10 +17,9 @@ const (
 	maxBody   = 64 << 10
 )
 
-// liveQuery is text that occurs in the URL query of every live read. A request whose query contains it goes to
-// net/http. The reason is that the handler of a live read must detect a disconnect or hijack the connection, and this
-// package supports neither.
-const liveQuery = "live"
+// liveParameter is in the query of every live read. Such a request goes to net/http, because its handler must detect a
+// disconnect or hijack the connection, and this package supports neither.
+const liveParameter = "live"
 
 var (
 	errIncomplete = errors.New("head is not complete")
@@ -61,14 +62,16 @@ func isFastPath(path string) bool {
 	if !strings.HasPrefix(path, "/") || strings.Contains(path, "//") || strings.Contains(path, "/.") {
 		return false
 	}
-	return consistsOf(path, func(c byte) bool { return c == '/' || isUnreserved(c) })
+	return consistsOf(path, func(c byte) bool { return c == '/' || isUnreserved(c) || c == ':' || c == '@' })
 }
 
 func isFastQuery(query string) bool {
-	if query == "" || strings.Contains(query, liveQuery) {
-		return false
+	for pair := range strings.SplitSeq(query, "&") {
+		if key, _, _ := strings.Cut(pair, "="); key == liveParameter {
+			return false
+		}
 	}
-	return consistsOf(query, func(c byte) bool { return c == '=' || c == '&' || isUnreserved(c) })
+	return query != "" && consistsOf(query, func(c byte) bool { return c == '=' || c == '&' || isUnreserved(c) })
 }
 
 // purpose marks the two headers whose values the parser itself needs: Host and Content-Length.
@@ -96,7 +99,7 @@ func parseField(line []byte) (f field, ok bool) {
 	f.line = string(line)
 	name, value, found := strings.Cut(f.line, ":")
 	value = strings.Trim(value, " \t")
-	if !found || name == "" || !consistsOf(name, isTokenByte) || !consistsOf(value, isValueByte) {
+	if !found || !httpguts.ValidHeaderFieldName(name) || !consistsOf(value, isValueByte) {
 		return f, false
 	}
 	f.name, f.value[0] = http.CanonicalHeaderKey(name), value
@@ -158,17 +161,12 @@ func consistsOf(text string, class func(byte) bool) bool {
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }
 
 func isAlphanumeric(c byte) bool {
-	return isDigit(c) || 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	return 'a' <= c|0x20 && c|0x20 <= 'z' || isDigit(c)
 }
 
 // isUnreserved reports whether c is an unreserved character (RFC 3986 2.3), which percent-encoding leaves unchanged.
 func isUnreserved(c byte) bool {
 	return isAlphanumeric(c) || c == '-' || c == '.' || c == '_' || c == '~'
-}
-
-// isTokenByte reports whether c may occur in a header name (RFC 9110 5.6.2).
-func isTokenByte(c byte) bool {
-	return isAlphanumeric(c) || strings.IndexByte("!#$%&'*+-.^_`|~", c) >= 0
 }
 
 // isValueByte reports whether the fast path accepts c in a header value: printable ASCII, or a tab.

@@ -17,21 +17,19 @@ type pipeline struct {
 
 func (p *pipeline) isEmpty() bool { return len(p.exchanges) == 0 }
 
-// prepare offers c.first to the handler, and then the requests that follow it. It returns false if c.first is declined.
-func (p *pipeline) prepare(c *conn) bool {
-	if !c.first.prepare(false) {
+// prepare offers the first request of a connection's input to the handler, and then those that follow it. It returns
+// false if the first is declined.
+func (p *pipeline) prepare(first *exchange) bool {
+	if !first.prepare(false) {
 		return false
 	}
-	p.exchanges = append(p.exchanges, &c.first)
-	for l := c.loop; len(c.input.bytes()) > 0 && len(p.exchanges) < maxPipeline && l.pipelined < maxPipelined; l.pipelined++ {
-		x, ok := l.exchanges.Get().(*exchange)
-		if !ok {
-			x = new(exchange)
-		}
-		x.conn, x.request.template = c, c.first.request.template
+	p.exchanges = append(p.exchanges, first)
+	c, l := first.conn, first.conn.loop
+	for ; len(c.input.bytes()) > 0 && len(p.exchanges) < maxPipeline && l.pipelined < maxPipelined; l.pipelined++ {
+		x := l.newExchange(c)
 		if x.parse(c.input.bytes()) != nil || !x.isPost() || x.size() > len(c.input.bytes()) ||
-			x.request.target.path != c.first.request.target.path || !x.prepare(true) {
-			l.exchanges.Put(x)
+			x.request.target.path != first.request.target.path || !x.prepare(true) {
+			x.release()
 			break
 		}
 		p.exchanges = append(p.exchanges, x)
@@ -46,12 +44,11 @@ func (p *pipeline) respond(c *conn) (progress bool) {
 		if !x.respond(p.answered == len(p.exchanges)-1) {
 			c.closing = true
 		}
-		if progress = true; x != &c.first {
-			c.loop.pipelined--
-			c.loop.exchanges.Put(x)
-		}
+		x.release()
+		progress = true
 	}
 	if p.answered == len(p.exchanges) {
+		c.loop.pipelined -= p.answered - 1
 		clear(p.exchanges)
 		p.exchanges, p.answered = p.exchanges[:0], 0
 	}

@@ -6,23 +6,21 @@ import (
 	"net/url"
 )
 
-// request parses the request lines and headers that arrive on a connection into http.Requests. Clients repeat most
+// request parses request lines and headers into http.Requests. Clients repeat most
 // header lines from one request to the next. So if the n-th line equals the n-th line of the previous request, its
 // parsed form is reused.
 type request struct {
-	template *http.Request // copied for each request; holds the connection's context
-	current  http.Request  // passed to the handler
-	header   http.Header
-	url      url.URL
-	target   target
-	fields   []field // parsed header lines of this request, then any further lines of earlier, longer requests
+	ctx     context.Context
+	remote  string
+	current http.Request // passed to the handler
+	header  http.Header
+	url     url.URL
+	target  target
+	fields  []field // parsed header lines of this request, then any further lines of earlier, longer requests
 }
 
-// start initializes r for a new connection. All requests on the connection get the given context and remote address.
-func (r *request) start(ctx context.Context, remote string) {
-	template := http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: remote}
-	r.template = template.WithContext(ctx)
-}
+// start sets the context and the remote address of the requests that are parsed from now on.
+func (r *request) start(ctx context.Context, remote string) { r.ctx, r.remote = ctx, remote }
 
 // parse parses the request line and headers at the beginning of data. It returns their size in bytes, and the length of
 // the body that follows. It returns errIncomplete if it needs more bytes, and errFallback if the request must go to
@@ -60,11 +58,11 @@ func (r *request) reset() {
 		r.header = make(http.Header)
 	}
 	r.url = url.URL{Path: r.target.path, RawQuery: r.target.query}
-	r.current = *r.template
-	r.current.Method = r.target.method
-	r.current.RequestURI = r.target.uri
-	r.current.URL = &r.url
-	r.current.Header = r.header
+	fresh := http.Request{
+		Method: r.target.method, URL: &r.url, RequestURI: r.target.uri, Header: r.header,
+		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.remote,
+	}
+	r.current = *fresh.WithContext(r.ctx) // inlined, so it does not allocate
 }
 
 // parseFields parses header lines, up to the empty line that ends them. It returns the bytes after that line, and the

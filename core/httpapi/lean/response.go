@@ -3,11 +3,14 @@ package lean
 import (
 	"net"
 	"net/http"
+	"net/textproto"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/net/http/httpguts"
 )
 
 // unknown is the value of response.declared if the response has no Content-Length.
@@ -19,7 +22,8 @@ const unknown = -1
 type response struct {
 	conn   *conn
 	header http.Header
-	noBody bool // the request was a HEAD
+	noBody bool  // the request was a HEAD
+	upload *body // the request's body; nil on the loop, where it has arrived in full
 
 	queued   bool // it is written on the loop, and so goes to the connection's output
 	followed bool // a later request of the connection has already been submitted, and needs its response too
@@ -147,8 +151,6 @@ func allowsBody(status int) bool {
 func (w *response) encode() {
 	w.head = w.conn.server.blocks.Get(blockSize)
 	w.head = appendStatusLine(w.head, w.status)
-	w.hasDate = w.header["Date"] != nil
-	w.hasType = w.header["Content-Type"] != nil || w.header.Get("Content-Encoding") != ""
 	for name, values := range w.header {
 		switch name {
 		case "Content-Length":
@@ -159,8 +161,12 @@ func (w *response) encode() {
 		case "Connection":
 			w.closeAfter = w.closeAfter || slices.ContainsFunc(values, isClose)
 			continue
+		case "Date":
+			w.hasDate = values != nil
+		case "Content-Encoding":
+			w.hasType = w.hasType || len(values) > 0 && values[0] != ""
 		case "Content-Type":
-			if w.status == http.StatusNotModified {
+			if w.hasType = w.hasType || values != nil; w.status == http.StatusNotModified {
 				continue
 			}
 		}
@@ -230,7 +236,7 @@ func appendStatusLine(b []byte, status int) []byte {
 // appendField appends one header line to b for each value. It appends nothing if the name is invalid. It replaces CR
 // and LF in a value with spaces, so that a value cannot inject another header.
 func appendField(b []byte, name string, values []string) []byte {
-	if name == "" || !consistsOf(name, isTokenByte) {
+	if !httpguts.ValidHeaderFieldName(name) {
 		return b
 	}
 	for _, value := range values {
@@ -242,10 +248,10 @@ func appendField(b []byte, name string, values []string) []byte {
 }
 
 func appendValue(b []byte, value string) []byte {
-	if strings.ContainsAny(value, "\r\n") {
+	if strings.IndexByte(value, '\r') >= 0 || strings.IndexByte(value, '\n') >= 0 {
 		value = strings.NewReplacer("\r", " ", "\n", " ").Replace(value)
 	}
-	return append(b, strings.Trim(value, " \t")...)
+	return append(b, textproto.TrimString(value)...)
 }
 
 // date caches the Date field of the current second for all connections. The zero value
@@ -325,7 +331,7 @@ func (w *response) frame(parts ...[]byte) [][]byte {
 // finishHead decides whether to close the connection after this response, and then completes the response headers. p
 // holds the body bytes that follow w.body, which encodeRest may need to detect the content type.
 func (w *response) finishHead(p []byte) {
-	w.closeAfter = w.closeAfter || w.conn.first.body.isBroken() || w.conn.server.isDraining() && !w.followed
+	w.closeAfter = w.closeAfter || w.upload != nil && w.upload.isBroken() || w.conn.server.isDraining() && !w.followed
 	w.encodeRest(p)
 }
 

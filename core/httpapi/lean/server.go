@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,8 +26,8 @@ type Options struct {
 	// serves those that are declined. If Async is nil, Handler serves all requests.
 	Async func() async.Handler
 
-	// IdleTimeout is how long a connection may wait for a request before it is closed. The actual wait may be up to 25%
-	// longer. Zero means DefaultIdleTimeout.
+	// IdleTimeout is how long a connection may wait for a request before it is closed.
+	// Zero means DefaultIdleTimeout.
 	IdleTimeout time.Duration
 
 	// Pacer limits how slowly a request body may arrive if it does not come together with the headers. The default
@@ -54,7 +55,6 @@ type Server struct {
 
 	mu    sync.Mutex
 	conns map[*conn]struct{}
-	next  int           // index of the loop that gets the next connection
 	empty chan struct{} // created by Shutdown; closed when no connection is left
 }
 
@@ -62,9 +62,12 @@ type Server struct {
 // typical request, or for a response that is sent with one write.
 const blockSize = 4 << 10
 
-// coresPerLoop sets the number of event loops. A loop does about half of the work of an append, and leaves the rest to
-// Raft and the journal. More loops would only make rounds smaller.
-const coresPerLoop = 2
+// MaxLoops limits the event loops, of which there is one for each core. Each takes a file descriptor.
+const MaxLoops = 32
+
+// loopFill is how many connections a loop gets before the next one is used. Spreading fewer over more loops makes rounds
+// and log entries smaller, which costs more than the parallelism gains.
+const loopFill = 64
 
 // DefaultIdleTimeout is the default of Options.IdleTimeout.
 const DefaultIdleTimeout = 2 * time.Minute
@@ -82,8 +85,8 @@ func New(l *conns.Listener, options Options) *Server {
 		conns:    make(map[*conn]struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.workers.idle = make(chan *conn)
-	for range (runtime.GOMAXPROCS(0) + coresPerLoop - 1) / coresPerLoop {
+	s.workers.idle = make(chan *exchange)
+	for range min(runtime.GOMAXPROCS(0), MaxLoops) {
 		s.loops = append(s.loops, newLoop(s))
 	}
 	return s
@@ -138,15 +141,17 @@ func (s *Server) admit(accepted net.Conn) {
 	}
 }
 
-// register assigns a connection to the next loop. It returns nil if the server is draining.
+// register assigns a connection to the first loop that is not filled, or else to the one with the fewest.
+// It returns nil if the server is draining.
 func (s *Server) register(tracked trackedConn) *conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isDraining() {
 		return nil
 	}
-	s.next = (s.next + 1) % len(s.loops)
-	c := newConn(s.loops[s.next], tracked)
+	l := slices.MinFunc(s.loops, func(a, b *loop) int { return max(a.conns+1, loopFill) - max(b.conns+1, loopFill) })
+	l.conns++
+	c := newConn(l, tracked)
 	s.conns[c] = struct{}{}
 	return c
 }
@@ -155,9 +160,11 @@ func (s *Server) isDraining() bool { return s.draining.Load() }
 
 // forget removes a connection that was closed or passed to net/http.
 func (s *Server) forget(c *conn) {
+	c.cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
+	c.loop.conns--
 	s.signalIfEmpty()
 }
 

@@ -40,8 +40,9 @@ const (
 
 	// ReservedDescriptors is the number of file descriptors to reserve on top of the public port's connection limit. It
 	// covers the connections of the admin and health ports. It also covers the few connections that each of the three
-	// ports accepts above its limit, for example to send them a refusal (see conns.MaxRefused).
-	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused
+	// ports accepts above its limit, for example to send them a refusal (see conns.MaxRefused), the event loops,
+	// and the pipes of large responses.
+	ReservedDescriptors = 2*adminConnections + 3*conns.MaxRefused + lean.MaxLoops + 2*writev.MaxBursts
 )
 
 // Ports opens listeners.
