@@ -6,6 +6,7 @@
 // non-blocking socket returns at once and needs none of it. On Linux this saves CPU time
 // under load, and wake-ups of threads at rest (docs/internals/decisions/0023 has figures).
 //
+// Poller reports input on many sockets to an event loop.
 // Hangups watches connections for their ends, with one goroutine for all.
 //
 // Invariant: descriptors are non-blocking and stay open during the call, as
