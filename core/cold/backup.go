@@ -12,7 +12,8 @@ import (
 	"ursula/core/objstore"
 )
 
-// backupWriter writes and deletes a group's parts of named backups. A group's part is a copy of its root.
+// backupWriter writes and deletes a group's parts of named backups. A group's part is a copy of its manifest.Root,
+// which describes its latest checkpoint.
 type backupWriter struct {
 	store       objstore.Store
 	claim       *atomic.Pointer[claim]
@@ -22,11 +23,11 @@ type backupWriter struct {
 	kick        func()
 }
 
-// backUp takes the next step for each backup that has a note in the group. For a new backup, it writes the group's
-// part. For a backup that is being deleted (BackupNote.Gone), it deletes the part.
+// backUp takes the next step for each backup that has a BackupNote in the group. For a new backup, it writes the
+// group's part. For a backup that is being deleted (BackupNote.Gone), it deletes the part.
 //
 // It returns false if a step failed. It also stops and returns false if the Raft term has changed since this node
-// claimed the group's root, because the root must first be claimed for the new term.
+// claimed the group's root, because the root must first be claimed for the new term (see rootClaimer).
 func (w *backupWriter) backUp(ctx context.Context, r *replica) bool {
 	for _, n := range r.Backups() {
 		if n.To != 0 && !n.Gone || n.Name == "" {

@@ -13,7 +13,8 @@ import (
 const BackupNotes = "backup/"
 
 // BackupNote records a named backup in a group's state. The note tells the group's leader to write the group's part of
-// the backup, or to delete that part. It also makes the leader keep every cold object that the part may need.
+// the backup (manifest.BackupPart), or to delete that part. It also makes the leader keep every cold object that the
+// part may need.
 type BackupNote struct {
 	manifest.BackupID
 	Version uint64 `json:"-"`              // version of the metadata entry; 0 for a new one

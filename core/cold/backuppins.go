@@ -40,7 +40,7 @@ func (p backupPins) keeps(key string) bool {
 
 // keptBy reports whether the backup with note n may need the object with the given key. The answer depends on what is
 // known about the backup:
-//   - While the group's part of the backup is not written yet, the backup may need any object.
+//   - While the group's part of the backup (manifest.BackupPart) is not written yet, the backup may need any object.
 //   - Once the part is written, the note has an upper bound for the numbers of its objects (n.To). The backup may need
 //     any object up to that number.
 //   - Once this leader has read the backup, it knows exactly which objects are needed.
@@ -220,9 +220,9 @@ func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.
 	return keys, nil
 }
 
-// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots. A missing part
-// must be an error, because the objects that it needs would look unneeded and could be deleted. Parts can be missing
-// during a migration to another object store, which copies them one by one.
+// load reads the parts of a backup into the cache. It fails unless the parts together cover all slots (the hash
+// partitions of stream names). A missing part must be an error, because the objects that it needs would look unneeded
+// and could be deleted. Parts can be missing during a migration to another object store, which copies them one by one.
 func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group uint32) error {
 	if own := c.part(group); c.id == n.BackupID && time.Now().Before(c.until) && own != nil && own.To == n.To {
 		return nil

@@ -12,7 +12,7 @@ import (
 // flush.
 var ErrOverBudget = errors.New("hot byte budget is exhausted")
 
-// Watermarks are the thresholds of hot bytes for flushing, evicting and rejecting appends.
+// Watermarks are the thresholds of hot (in-memory) bytes for flushing, evicting and rejecting appends.
 type Watermarks struct {
 	Flush  int64 // above this many unflushed bytes, the node flushes to the object store
 	Evict  int64 // above this many hot bytes, flushed ones are dropped from memory

@@ -16,7 +16,7 @@ import (
 	"ursula/core/stream"
 )
 
-// checkpointer writes the checkpoint of a group whose root this node has claimed.
+// checkpointer writes the checkpoint of a group whose manifest.Root this node has claimed (see rootClaimer).
 type checkpointer struct {
 	store    objstore.Store
 	manifest *Manifest
@@ -209,8 +209,8 @@ const childRootPoll = time.Second
 // next root will omit the streams that moved to the child. Until the child writes a root, the parent's old root is the
 // only checkpoint of those streams. So the parent waits until both hold:
 //   - the child has its own root;
-//   - the heartbeat lists the child, so that readers can find that root. The final checkpoint at shutdown does not wait
-//     for this.
+//   - the store's status document (manifest.Heartbeat) lists the child, so that readers can find that root. The final
+//     checkpoint at shutdown does not wait for this.
 func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.Cut) bool {
 	c, root := cp.claim.Load(), &r.published.root
 	if len(cut.MovedSlots()) == 0 || c.store.ShareOf(r.ID(), cut.Claim()) == c.store.ShareOf(r.ID(), root.Share) {

@@ -20,9 +20,9 @@ type claim struct {
 	store manifest.Identity
 }
 
-// rootClaimer claims the roots of the groups that this node leads: it rewrites each root with the current term, which
-// fences earlier leaders. If a group's write to the manifest fails, the rootClaimer drops the claim on that group's
-// root. The node must then claim the root again before its next write.
+// rootClaimer claims the manifest.Root of each group that this node leads: it rewrites each root with the current term,
+// which fences earlier leaders. If a group's write to the manifest fails, the rootClaimer drops the claim on that
+// group's root. The node must then claim the root again before its next write.
 type rootClaimer struct {
 	claim    *atomic.Pointer[claim]
 	puts     *storeGate
@@ -52,7 +52,7 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 		return err
 	}
 	buggify.Delay("cold: after the claim of a root")
-	p.base.Index = p.root.Applied // 0 if the group has no checkpoint in this store epoch yet
+	p.base.Index = p.root.Applied // 0 if the group has no checkpoint since the store was created or restored
 	r.published, r.sweep.scanned, r.sweep.scans = p, false, 0
 	r.Claimed(ctx, term, p.writer.Replaced())
 	return nil

@@ -24,11 +24,11 @@ const idlePlanInterval = time.Hour
 // these settings are ignored, and compaction uses the checkpoint interval.
 type Compaction struct {
 	Interval time.Duration // time between compaction plans for a group that changes; 0 means DefaultInterval
-	Shared   bool          // other nodes also read the objects, and this node's pins do not cover their reads
+	Shared   bool          // other nodes also read the objects, and Reader.Pin does not cover their reads
 }
 
 // movedGrace is the longest time for which an object's deletion is delayed after compaction has copied its ranges
-// elsewhere (see keepMoved). Followers and edges may still have read plans that refer to the old object. The delay
+// elsewhere (see keepMoved). Followers and edge servers may still be about to read the old object. The delay
 // applies only to a store without a manifest.
 const movedGrace = time.Minute
 
@@ -150,7 +150,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
-		// Record whether all readable stale objects are now without live ranges, because a scrub waits for that.
+		// Record whether all readable stale objects are now without live ranges, for scrubber.awaitCopies.
 		// compaction.Plan empties stale objects first, so they all are if this plan reads none of them.
 		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		if err == nil && len(ranges) == 0 {
@@ -225,7 +225,7 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 // them, and this node's pins do not cover those reads.
 //
 // It does nothing unless Compaction.Shared says that other nodes read the store. Shared is never set for a store with a
-// manifest, where the grace period delays every deletion anyway.
+// manifest, where Manifest.Grace delays every deletion anyway.
 func (c *compactor) keepMoved(r *replica, objects []uint64) {
 	now := time.Now()
 	maps.DeleteFunc(r.sweep.moved, func(_ uint64, until time.Time) bool { return until.Before(now) })

@@ -8,8 +8,8 @@ import (
 	"ursula/core/base/backoff"
 )
 
-// evictPause is the delay after a round that found nothing to evict. Hot bytes are then still above the evict
-// watermark, so without the delay each append would start another round.
+// evictPause is the delay after a round that found nothing to evict. The stream bytes in memory (hot bytes) then still
+// exceed Watermarks.Evict, so without the delay each append would start another round.
 const evictPause = 10 * time.Millisecond
 
 // evictor frees memory by evicting flushed bytes or by shrinking buffers. It never accesses the object store. It is

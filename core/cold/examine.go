@@ -42,7 +42,7 @@ func (e *examined) due(now time.Time) bool { return e.all || e.day != 0 && e.day
 func (r *replica) examineAll() { r.compaction.examined.all, r.compaction.due = true, time.Time{} }
 
 // tables returns the cold objects that hold the tables of the group's latest checkpoint. It returns nil if this node
-// has not claimed the root that describes that checkpoint.
+// has not claimed the root that describes that checkpoint (see rootClaimer).
 func (r *replica) tables() []uint64 {
 	if r.published == nil {
 		return nil

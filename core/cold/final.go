@@ -30,9 +30,9 @@ var errUnverified = errors.New("the object store has not answered since this nod
 // the groups: those that this node has led, and for which it knows of no newer leader. It maps each group to the Raft
 // term in which this node led it.
 //
-// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final root may reference
-// objects that the group's state does not know. The next leader deletes those objects as orphans, but only after it has
-// replaced that root with its own checkpoint.
+// Finish needs no quorum, because it does not commit the uploaded objects through Raft. So a final checkpoint's
+// manifest.Root may reference objects that the group's state does not know. The next leader deletes those objects as
+// orphans, but only after it has replaced that root with its own checkpoint.
 func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	if f.options.Manifest == nil || len(terms) == 0 {
 		return nil

@@ -5,7 +5,7 @@
 //   - The Flusher packs unflushed bytes into cold objects, uploads them, and commits their locations to the group's
 //     state. It also evicts flushed bytes from memory, compacts small objects into large ones, and deletes unreferenced
 //     objects.
-//   - The Reader fetches the ranges that a read plan names, while a Pin keeps their objects from being deleted.
+//   - The Reader fetches the ranges that a read needs, while a Pin keeps their objects from being deleted.
 //
 // Invariants: bytes leave memory only after the group's state has recorded their location; an object is never deleted
 // while a state refers to it, a pending proposal may add a reference to it, or a Pin may need it; a failing object
@@ -48,7 +48,7 @@ type Options struct {
 	Manifest    *Manifest     // if nil, no checkpoints are written, only cold objects
 	Compact     *Compaction   // ignored if Manifest is set; if both are nil, compaction is off
 	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
-	ScanEvery   time.Duration // interval between scans for orphans; 0 means DefaultScanEvery
+	ScanEvery   time.Duration // interval between scans for orphans (uncommitted objects); 0 means DefaultScanEvery
 
 	// Compress reports whether a group's new objects may be compressed. It must return false as long as any node or
 	// edge that reads the objects might run a release that cannot decompress them. If the field is nil, no objects are

@@ -37,8 +37,9 @@ type Publishable interface {
 	Applied() uint64
 	// Lineage returns the sequence of leaderships that led to the current state.
 	Lineage() manifest.Lineage
-	// Claimed is called after this replica has claimed the group's root in the given term. The claim has overwritten a
-	// root that an earlier leader wrote, and replacedID is the ID of that leader's span in the lineage.
+	// Claimed is called after this replica has claimed the group's root (see rootClaimer) in the given term. The claim
+	// has overwritten a root that an earlier leader wrote, and replacedID is the ID of that leader's manifest.Span in
+	// the lineage.
 	//
 	// The implementation must pass term and replacedID to manifest.Lineage.Pin. The lineage then keeps this
 	// leadership's span, which Lineage.CheckRoot needs to accept the new root. The earlier leader's span may then be
@@ -53,7 +54,8 @@ type Publishable interface {
 	// term and log index of the group's root.
 	Published(term, applied uint64)
 	// Urgent reports whether the next checkpoint should be written now, ahead of schedule. That is needed when more
-	// streams were deleted or changed since the last checkpoint than the heartbeat can list.
+	// streams were deleted or changed since the last checkpoint than the store's status document (manifest.Heartbeat)
+	// can list.
 	Urgent() bool
 	// Freeze returns an immutable view of the current state. The caller must release it.
 	Freeze() *stream.Snapshot
@@ -97,7 +99,7 @@ type Flushable interface {
 // Sweepable is the part of Group that the deletion of objects uses.
 type Sweepable interface {
 	// Garbage returns the objects that no stream references any more, and that Sweep has not yet recorded as deleted.
-	// New read plans never refer to them. Some may belong to the group that this one was split from.
+	// New reads never use them. Some may belong to the group that this one was split from.
 	Garbage() []uint64
 
 	// Sweep proposes a command that removes the given objects from the state's garbage list. After an error the outcome

@@ -48,8 +48,8 @@ func (m *Manifest) orDefault() *Manifest {
 	return &filled
 }
 
-// published is what a group's leader tracks after it has claimed the group's root: the root in the object store, when
-// the next checkpoint is due, and which objects are waiting for deletion. It is valid for one term.
+// published is what a group's leader tracks after it has claimed the group's root (see rootClaimer): the root in the
+// object store, when the next checkpoint is due, and which objects are waiting for deletion. It is valid for one term.
 type published struct {
 	writer   *manifest.Writer
 	term     uint64
@@ -65,8 +65,8 @@ type published struct {
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
 
-// advance records that a new root was written from the given cut. It also schedules these objects for deletion at the
-// time deleteAt:
+// advance records that a new root was written from cut, a frozen view of the group's state. It also schedules these
+// objects for deletion at the time deleteAt:
 //   - the objects that the cut lists as garbage;
 //   - the objects that hold the tables or metadata entries of the previous root, or of a failed checkpoint.
 //

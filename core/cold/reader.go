@@ -48,7 +48,7 @@ func NewReader(b objstore.Store, indexMemory int) *Reader {
 
 // Pin keeps this node from deleting the group's objects that a read may need. Use it in this order:
 //  1. Call Pin.
-//  2. Make the read plan.
+//  2. Make the read plan: look up in the group's state where the bytes are stored.
 //  3. Read the planned objects with the methods of the returned Pin.
 //  4. Call Release soon, because deletions wait for it.
 func (r *Reader) Pin(group uint32) *Pin {

@@ -49,8 +49,8 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 	}
 }
 
-// shrink frees memory by moving hot bytes to smaller buffers. It returns true if that has brought memory down to the
-// evict watermark. It does nothing during the pause that follows a failed attempt to free memory (see backOff).
+// shrink frees memory by moving unflushed bytes to smaller buffers. It returns true if that has brought memory down to
+// the evict watermark. It does nothing during the pause that follows a failed attempt to free memory (see backOff).
 //
 // Shrinking is the last resort when the node can neither evict nor flush. A follower may need it, because its buffers
 // can have more unused capacity than the leader's. The follower then runs short of memory first. It cannot flush,
@@ -137,7 +137,7 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 }
 
 // mayFlush reports whether this node may upload objects for a group. With a manifest, the node must first claim the
-// group's root, so mayFlush tries that.
+// group's root (see rootClaimer), so mayFlush tries that.
 //
 // The claim protects the store after a disk rollback. A node with a rolled-back disk does not know the objects that it
 // uploaded last, so it could reuse their numbers and overwrite them. But the claim fails if the root includes commands

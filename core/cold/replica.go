@@ -23,9 +23,9 @@ type replica struct {
 	count *FlushStats
 
 	backoff           backoff.Gate // pauses the group's jobs after a failed proposal
-	published         *published   // nil unless this node has claimed the group's root
+	published         *published   // nil unless this node has claimed the group's root (see rootClaimer)
 	compactionPending bool         // a compaction has allocated an object number, but not committed that object yet
-	rewriteTables     bool         // the next checkpoint must write a full table, e.g. because the old tables hold deleted bytes
+	rewriteTables     bool         // the next checkpoint must rewrite all stream entries, e.g. to drop deleted bytes
 
 	sweep      sweepState
 	compaction compactionState

@@ -153,14 +153,14 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 
 // releaseCopied is the scrub step that prepares the deletion of the stale objects, after compaction has copied their
 // live bytes elsewhere. The latest checkpoint still references those objects, which blocks their deletion. So this step
-// writes a new checkpoint. It also schedules a scan for orphans.
+// writes a new checkpoint. It also schedules a scan for orphans (uploads that were never committed).
 func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
-	// Fill in the report before the checkpoint is written, because a child group may drop its reference to an object at
-	// any time. If it does so before the report, the checkpoint lists the object as garbage. Otherwise the report counts
-	// the reference. In the opposite order, both could miss the object.
+	// Fill in the report before the checkpoint is written, because a group split from this one may drop its reference
+	// to an object at any time. If it does so before the report, the checkpoint lists the object as garbage. Otherwise
+	// the report counts the reference. In the opposite order, both could miss the object.
 	state := r.Freeze()
 	r.scrub.report.describe(state, r.compaction.examined.marks.Unreadable)
 	state.Release()

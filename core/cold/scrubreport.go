@@ -17,10 +17,10 @@ type ScrubReport struct {
 
 	Forked  Sample   // deleted or trimmed streams whose bytes are kept for their forks
 	Expired Sample   // expired streams whose bytes are kept until their grace period ends
-	Digests Sample   // streams whose digest keeps trimmed bytes, because some member's release cannot remove them
+	Digests Sample   // streams whose SHA-256 state keeps trimmed bytes, which some member's release cannot remove
 	Damaged Sample   // keys of objects that cannot be read, and so cannot be rewritten without the deleted bytes
 	Backups []string // names of the backups that keep objects with deleted bytes
-	Lent    int      // references of child groups to this group's objects; a referenced object cannot be deleted
+	Lent    int      // references to this group's objects by groups split from it; they block deletion
 
 	ticket uint64
 }

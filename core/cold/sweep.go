@@ -19,7 +19,7 @@ const (
 	maxOrphans = 256 // orphans of a group deleted in one scan
 )
 
-// sweeper deletes garbage and orphans.
+// sweeper deletes garbage (objects that are no longer referenced) and orphans (uploads that were never committed).
 type sweeper struct {
 	store     objstore.Store
 	manifest  *Manifest // nil if the store has no manifest
@@ -94,8 +94,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
 	// With a manifest, scan needs r.published, which is non-nil only while this node holds its claim on the group's
-	// root. The caller has checked r.published, but it may be nil by now: collect runs flushes between its deletions,
-	// and this node may give up the claim if a flush fails.
+	// root (see rootClaimer). The caller has checked r.published, but it may be nil by now: collect runs flushes
+	// between its deletions, and this node may give up the claim if a flush fails.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}

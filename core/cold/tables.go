@@ -11,9 +11,9 @@ import (
 	"ursula/core/stream"
 )
 
-// maxDeltas is the maximum number of delta tables in a root. A delta table has the stream entries that changed since
-// the previous table. The limit bounds the cost of looking up a stream, which reads from the full table and from every
-// delta table.
+// maxDeltas is the maximum number of delta tables in a manifest.Root. A delta table has the stream entries that changed
+// since the previous table. The limit bounds the cost of looking up a stream, which reads from the full table and from
+// every delta table.
 const maxDeltas = 8
 
 // tableName marks a range of a cold object that holds a manifest table instead of stream data. It is used as the

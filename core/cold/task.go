@@ -47,7 +47,7 @@ func (t *taskRunner) poll() {
 }
 
 // abandon waits for the task's background goroutine to end, if a task is running. It does not call the task's callback,
-// so an object that the task uploaded is never committed and becomes an orphan.
+// so an object that the task uploaded is never committed and is left for the sweeper to delete.
 func (t *taskRunner) abandon() {
 	if t.task != nil {
 		<-t.task.ended

@@ -96,7 +96,8 @@ func (u *uploader) putFailed(ctx context.Context, key string, err error) {
 	u.puts.failed(ctx, "put", err)
 }
 
-// rangesOf converts the hot bytes that are to be flushed into the form from which coldobject.Build builds an object.
+// rangesOf converts the in-memory bytes that are to be flushed into the form from which coldobject.Build builds an
+// object.
 func rangesOf(chunks []Chunk) []coldobject.Range {
 	ranges := make([]coldobject.Range, len(chunks))
 	for i, c := range chunks {
@@ -133,8 +134,7 @@ func payload(f stream.Flush) int64 {
 }
 
 // storeGate is the backoff for one kind of request to the object store, such as uploads. After such a request has
-// failed, further ones pause. storeGate logs the start and the end of an outage. Despite its name, it is unrelated to
-// creation fences and to fence.Gate.
+// failed, further ones pause. storeGate logs the start and the end of an outage. It is unrelated to fence.Gate.
 type storeGate struct {
 	backoff.Gate
 	log *slog.Logger

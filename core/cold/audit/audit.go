@@ -1,5 +1,5 @@
-// Package audit keeps a list of the cold objects and manifest roots that a node needs but that are missing or damaged
-// in the object store. It never writes to the store.
+// Package audit keeps a list of the cold objects and roots (checkpoint descriptions, see manifest.Root) that a node
+// needs but that are missing or damaged in the object store. It never writes to the store.
 //
 // When a read, a compaction or a backup cannot read an object, that object becomes a suspect. The auditor checks each
 // suspect. If a group needs the object and two checks in a row fail, the suspect becomes a finding (a confirmed loss).

@@ -2,7 +2,7 @@
 //
 // Each group records a backup in a metadata entry, called its note. This package only reads and writes the notes. The
 // flusher of each group's leader (package cold) sees the notes. It writes or deletes the group's part of the backup, a
-// copy of the group's root in the object store.
+// copy of the group's checkpoint description (manifest.Root) in the object store.
 package backup
 
 import (
@@ -46,7 +46,7 @@ func (s Status) Damaged() bool { return s.Failed > 0 && s.Groups+s.Failed == s.O
 
 // Groups gives access to the metadata entries of all groups in the cluster, including groups that other nodes lead.
 type Groups interface {
-	// Each calls the given function concurrently for every group, including the children of splits in progress.
+	// Each calls the given function concurrently for every group, including those that a split is still creating.
 	Each(ctx context.Context, do func(ctx context.Context, group uint32) error) error
 	// Metadata returns a group's metadata entries whose keys have the given prefix. The read is linearizable.
 	Metadata(ctx context.Context, group uint32, prefix string) ([]forward.Entry, error)

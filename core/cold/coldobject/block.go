@@ -125,7 +125,8 @@ func (p *packer) blocks() [][][]byte {
 	return blocks
 }
 
-// encodeEnds encodes record ends as varint deltas. The first delta is relative to the start of the range [from, to).
+// encodeEnds encodes record ends (the stream positions at which messages or appends end) as varint deltas. The first
+// delta is relative to the start of the range [from, to).
 func encodeEnds(from, to uint64, ends []uint64) ([]byte, error) {
 	b := make([]byte, 0, 2*len(ends))
 	last := from

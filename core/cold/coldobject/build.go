@@ -10,7 +10,7 @@ import (
 // Range is an input of Build: the bytes of one stream between the positions From and To.
 type Range struct {
 	Name  stream.Name
-	ID    uint64 // incarnation of the stream
+	ID    uint64 // the stream's incarnation, which tells apart streams that have had the same name
 	From  uint64
 	To    uint64
 	Parts [][]byte // the bytes of [From, To), in order
@@ -26,7 +26,7 @@ type Object struct {
 	ID      ID
 	Parts   [][]byte // the object's content; shares memory with the ranges
 	Size    int64    // of the object, in bytes
-	Offsets []uint64 // for each range, its logical offset in the object
+	Offsets []uint64 // for each range, its offset in the object's uncompressed payload
 
 	// Inputs of Compress.
 	blocks [][][]byte

@@ -57,8 +57,8 @@ type ID struct {
 
 // Of converts an object number, as it appears in the given group's state, read plans or tables, to the object's ID.
 //
-// Usually the object belongs to that group. But the child of a split also references objects of its parent. The number
-// of such an object encodes the group that owns it, and ID.Group is then that owner.
+// Usually the object belongs to that group. But a group that was split from another also references that one's objects.
+// The number of such an object encodes the group that owns it, and ID.Group is then that owner.
 func Of(group uint32, object uint64) ID {
 	owner, number := stream.ObjectOwner(group, object)
 	return ID{Group: owner, Object: number}

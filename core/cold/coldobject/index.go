@@ -16,7 +16,7 @@ import (
 // Entry is an element of an object's index. It says where the object stores the bytes [From, To) of one stream.
 type Entry struct {
 	Name   stream.Name
-	ID     uint64 // incarnation of the stream
+	ID     uint64 // the stream's incarnation, which tells apart streams that have had the same name
 	From   uint64
 	To     uint64
 	Offset uint64 // where the byte at From is in the object's uncompressed payload
@@ -46,7 +46,7 @@ func (x *Index) Entries() []Entry { return x.entries }
 func (x *Index) Memory() int { return x.memory }
 
 // Find returns the Entry of the named stream whose bytes include the byte at the given offset. This is not a stream
-// offset: as in a read plan, it counts bytes from the start of the object's uncompressed payload.
+// offset: it counts bytes from the start of the object's uncompressed payload.
 //
 // The name and the offset suffice to identify the entry. Find must not compare incarnations. A restore can give a
 // stream a new incarnation, while the objects that hold its bytes still record the old one.

@@ -102,8 +102,8 @@ func (g *Gate) Admit(ctx context.Context, c *stream.Command) error {
 //   - metadata commands that set only the cluster's identity, or keys that begin with "cluster/".
 //
 // Such commands must pass while the Gate is undecided, or the node could deadlock at startup. The Gate normally opens
-// only after the node has compared its state with the store and has claimed a root. Both steps may need to commit such
-// commands.
+// only after the node has compared its state with the store and has taken over the writing of a group's checkpoints
+// (see manifest.Writer.Claim). Both steps may need to commit such commands.
 func isBookkeeping(c *stream.Command) bool {
 	if c.Op == stream.OpFlush {
 		return true

@@ -2,8 +2,9 @@
 // happens after a disk rollback, after a restore, or while another node runs on a copy of the data directory.
 //
 // When the node starts, a Guard claims the store with the cluster's Identity, and compares the checkpoints there with
-// the groups' lineages. Meanwhile, the Guard's Gate makes writes wait. Afterwards the Guard keeps checking that no
-// restore has taken the store over. An unreachable store does not keep a node from serving.
+// the groups' leadership histories (manifest.Lineage). Meanwhile, the Guard's Gate makes writes wait. Afterwards the
+// Guard keeps checking that no restore has taken the store over. An unreachable store does not keep a node from
+// serving.
 package fence
 
 import (
@@ -106,7 +107,8 @@ func (g *Guard) Stopped() bool { return g.stopped.Load() }
 
 // Run does the Guard's work until ctx is done:
 //  1. It waits for the store to answer, and verifies the store (see tryVerify).
-//  2. It calls the heartbeat argument on a new goroutine. That function keeps writing the heartbeat.
+//  2. It calls the heartbeat argument on a new goroutine. That function keeps writing manifest.Heartbeat, the cluster's
+//     status document in the store.
 //  3. It polls the store's identity, and stops the node if another cluster has taken the store over.
 func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.Identity)) {
 	defer g.gate.abandon()
@@ -140,7 +142,7 @@ func (g *Guard) openUnlessAnswered(ctx context.Context) {
 }
 
 // openOnceClaimed opens the Gate, so that the node accepts writes. If this node leads group 0, it first waits until the
-// flusher has claimed that group's root, but no longer than answerTimeout.
+// flusher has claimed that group's root (see manifest.Writer.Claim), but no longer than answerTimeout.
 //
 // The wait matters if two nodes start at the same moment from copies of one data directory. Both pass the check at
 // startup, because the store has no changes that either lacks. But only one of them can claim the root, and the loser

@@ -13,9 +13,9 @@ import (
 // rootsAtOnce limits how many roots a starting node reads concurrently.
 const rootsAtOnce = 32
 
-// history detects a disk rollback. The roots and the heartbeat in the object store record how far each group's log had
-// got. history checks that each group's lineage still includes the commands up to that point. It only reads, so a node
-// that fails the check leaves the store unchanged.
+// history detects a disk rollback. Documents in the object store (manifest.Root and manifest.Heartbeat) record how far
+// each group's log had got. history checks that each group's lineage (its history of leaderships) still includes the
+// commands up to that point. It only reads, so a node that fails the check leaves the store unchanged.
 //
 // history reads the store first, and only then asks the groups for their lineages. A lineage covers all commands that
 // were committed before it was asked for, and the store shows only committed commands. So a replica that merely lags

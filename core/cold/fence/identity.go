@@ -26,9 +26,10 @@ type Record interface {
 // Identity reads or creates the cluster's manifest.Identity, which is stored in the state of group 0. The cluster also
 // writes that value to its object store, to mark the store as its own.
 //
-// Even a cluster without a manifest has an identity, because edges need it after a recovery. A cluster that is
-// recovered from an old cluster's data gets a new identity, whose Parent field is the old identity's Store field. An
-// edge that can no longer reach the old cluster thus recognizes the new one as its successor, and can switch to it.
+// Even a cluster that writes no checkpoints has an identity, because edge servers need it after a recovery. A cluster
+// that is recovered from an old cluster's data gets a new identity, whose Parent field is the old identity's Store
+// field. An edge that can no longer reach the old cluster thus recognizes the new one as its successor, and can switch
+// to it.
 type Identity struct {
 	Record Record // the metadata entry under IdentityKey
 	Groups int    // the number of groups that the cluster began with

@@ -10,9 +10,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Endings tracks the streams that have ended (been deleted or expired) since a group's latest checkpoint, so that the
-// heartbeat can list them. A leader starts tracking at its first checkpoint. It records a deletion before it answers
-// the client.
+// Endings tracks the streams that have ended (been deleted or expired) since a group's latest checkpoint, so that
+// manifest.Heartbeat can list them for readers of the object store. A leader starts tracking at its first checkpoint.
+// It records a deletion before it answers the client.
 //
 // Endings also tracks live streams whose entry in the checkpoint would mislead readers. For example, after a trim the
 // entry still offers the trimmed bytes. After a client publishes a stream snapshot for a closed stream, the entry looks
@@ -34,8 +34,8 @@ type Endings struct {
 	incompleteSinceCut bool   // e.list lacks some streams that ended since the cut
 }
 
-// ended identifies an incarnation that was deleted or has expired. If the changed field is set, the stream still
-// exists, but its checkpoint entry is outdated.
+// ended identifies a deleted or expired stream by its name and incarnation (a number that is higher for newer streams).
+// If the changed field is set, the stream still exists, but its checkpoint entry is outdated.
 type ended struct {
 	name    stream.Name
 	id      uint64

@@ -2,7 +2,8 @@
 //
 // Some readers use only the object store, without asking a node. A checkpoint may be minutes old, so these readers need
 // to know what has changed since. The heartbeat (manifest.Heartbeat) tells them, for each group:
-//   - which root is current, according to a leader that has just confirmed that it still leads;
+//   - which root (a checkpoint's description, see manifest.Root) is current, according to a leader that has just
+//     confirmed that it still leads;
 //   - which streams were deleted or have expired since that root's checkpoint.
 //
 // The leader of group 0 collects this from all leaders, and writes the heartbeat.
@@ -49,7 +50,8 @@ type Group interface {
 // Fence keeps a node from overwriting a heartbeat that a duplicate of its cluster has written. Such a duplicate arises,
 // for example, if nodes are started from copied data directories and use the same object store.
 type Fence interface {
-	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0.
+	// RootClaims returns a channel that is signaled when this node has claimed the root of group 0 (see
+	// manifest.Writer.Claim).
 	RootClaims() <-chan struct{}
 	// GuardHeartbeat calls write, unless it finds that a duplicate of the cluster has written to the store.
 	GuardHeartbeat(ctx context.Context, id manifest.Identity, term uint64, write func() error) error

@@ -55,8 +55,8 @@ type GroupStatus struct {
 //
 // If the stream has ended (see Deleted), ID is the newest incarnation of the name that has ended. A recreated stream
 // always gets a higher incarnation. So if a reader finds the name in a checkpoint with an incarnation of at most ID,
-// that stream has ended. This holds for any checkpoint of the same store epoch, whether it is older or newer than the
-// heartbeat.
+// that stream has ended. This holds for any checkpoint of the same Identity.Epoch, whether it is older or newer than
+// the heartbeat.
 //
 // If only the entry is outdated, ID is the incarnation of the live stream.
 type Ended struct {

@@ -131,9 +131,9 @@ func Succeed(ctx context.Context, b objstore.Conditional, old, next Identity) er
 	return err
 }
 
-// The functions below find the group that owns a slot. Several groups may list the same slot, because a parent's root
-// or status may predate a split. The slot then belongs to the group with the highest number, because a split always
-// gives the child a higher number than all existing groups.
+// The functions below find the group that owns a slot (a hash partition of stream names). Several groups may list the
+// same slot, because a parent's root or status may predate a split. The slot then belongs to the group with the highest
+// number, because a split always gives the child a higher number than all existing groups.
 
 // ShareOf returns the slots that a group owns. As the second argument, pass the Share field of the group's root or of
 // its status in the heartbeat.

@@ -32,10 +32,10 @@ const (
 	maxPinnedSpans = 8
 	// afterPinned is the number of further spans that Extend keeps after each pinned span.
 	//
-	// The lineage must keep the span of the leader that last claimed the root. Normally that span is pinned. But
-	// pinning is a separate step after the claim, and the leader may crash in between. The span of the root's previous
-	// writer then stays pinned, and the crashed leader's span follows closely after it. Keeping a few spans after each
-	// pinned one therefore keeps the crashed leader's span too.
+	// The lineage must keep the span of the leader that last claimed the root (see Writer.Claim). Normally that span is
+	// pinned. But pinning is a separate step after the claim, and the leader may crash in between. The span of the
+	// root's previous writer then stays pinned, and the crashed leader's span follows closely after it. Keeping a few
+	// spans after each pinned one therefore keeps the crashed leader's span too.
 	afterPinned = 3
 )
 

@@ -8,8 +8,8 @@
 // stream's newest entry wins.
 //
 // Invariants:
-//   - A root is never replaced by one of a lower epoch or term.
-//   - Within an epoch, a root is never replaced by one with an earlier checkpoint or a diverged lineage.
+//   - A root is never replaced by one of a lower epoch (which a restore raises) or Raft term.
+//   - Within an epoch, a root is never replaced by one with an earlier checkpoint or a diverged Lineage.
 //   - A fenced Writer never writes again.
 //   - All data that the package returns has passed its checksum.
 //

@@ -24,7 +24,7 @@ type Root struct {
 	Group    uint32  `json:"group"`
 	Term     uint64  `json:"term"`           // of the leader that wrote the root
 	Nonce    string  `json:"nonce"`          // random: lets a writer recognize its own root after a lost response
-	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if there is none in this store epoch
+	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if there is none in this Identity.Epoch
 	Cut      int64   `json:"cut"`            // time of the checkpoint's last successful command, in Unix milliseconds
 	State    []byte  `json:"state"`          // the group's state other than its streams
 	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
@@ -40,7 +40,7 @@ type Root struct {
 	Lineage Lineage `json:"lineage,omitempty"`
 	// Stopped is true if a leader wrote this root during a clean shutdown, and knew of no newer leader. The group's
 	// next leader clears the field when it claims the root. If it is true in all roots, a restore knows that the
-	// cluster has stopped, and need not watch the heartbeat to find out.
+	// cluster has stopped, and need not watch the Heartbeat document to find out.
 	Stopped bool `json:"stopped,omitempty"`
 	// Earlier is set from the time that a restore claims the root until the group writes its next checkpoint. During
 	// that time the root's tables still hold the old cluster's checkpoint, but the claim has overwritten Epoch, Term,
