@@ -51,8 +51,8 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 }
 
 // prepare fills in the append command c from the headers and the body of r. It reads the body into b, and c.Data then
-// points into b's buffer, so b must not be released while c is in use. Unless b is from arrivedBody, it may block until
-// the client has sent the body, or until memory for the body is free.
+// points into b's buffer, so b must not be released while c is in use. Unless b is from bodyPool.arrivedBody, prepare
+// may block until the client has sent the body, or until memory for the body is free.
 func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) error {
 	if err := appendHeaders(c, r.Header); err != nil {
 		return err
@@ -88,7 +88,7 @@ func (a *appender) respond(w http.ResponseWriter, r *http.Request, c *stream.Com
 // in vain. It rejects an append to a missing, deleted or closed stream. For a closed stream, it also returns the tail.
 //
 // Two kinds of append are not rejected as closed. One with a producer id may be a retry of an append that is already
-// stored, and such a retry succeeds even on a closed stream. One that expects a different stream identity is left to
+// stored, and such a retry succeeds even on a closed stream. One whose Stream-Identity-Match does not match is left to
 // fail later. precheck also returns no error if the lookup fails or takes too long.
 func (a *appender) precheck(ctx context.Context, c *stream.Command) (tail stream.Offset, err error) {
 	ctx, cancel := context.WithTimeout(ctx, a.lookupWait)

@@ -13,8 +13,8 @@ import (
 // Async returns the handler for one event loop. It passes appends to the given Appender, which must write to the same
 // streams as Options.Writer.
 //
-// It takes the same steps as ServeHTTP. If one of them fails or would block, it declines the request, and leaves the
-// error or the wait to ServeHTTP.
+// It takes the same steps as ServeHTTP. If one of them fails or would block, it declines the request, and ServeHTTP
+// then reports the error or waits.
 func (h *Handler) Async(to store.Appender) async.Handler { return &asyncAppender{handler: h, to: to} }
 
 // asyncAppender serves the appends of one event loop.

@@ -87,7 +87,7 @@ func (a authorizer) try(r *http.Request, op access.Operation, name string, pipel
 }
 
 // granted asks the access policy whether the client may perform op on the stream t.name. If so, granted stores the
-// client's name in t.client, runs the serve callback, and ends the grant afterwards.
+// client's name in t.client, runs the serve callback, and then calls Grant.End.
 func (a authorizer) granted(r *http.Request, op access.Operation, t *target, serve func() error) error {
 	grant, err := a.ask(r, op, string(t.name))
 	if err != nil {

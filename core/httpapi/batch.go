@@ -20,7 +20,7 @@ const (
 
 var errTooManyFrames = fmt.Errorf("a batch has at most %d frames", maxFrames)
 
-// appendBatch serves a POST whose body holds many appends. It sends all these appends to the stream's group as one
+// appendBatch serves a POST whose body holds many appends. It sends all these appends to the stream's Raft group as one
 // command.
 func (a *appender) appendBatch(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
@@ -116,8 +116,8 @@ func (a *frameResult) refuse(err error) {
 }
 
 // unframe converts the body of a batch into the bytes to append. The body is a sequence of frames, each a length
-// followed by the data of one append. unframe replaces b.data with that data in stored form, and returns a result for
-// each frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
+// followed by the data of one append. unframe replaces b.data with that data as the stream stores it, and returns a
+// result for each frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
 func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
 	if err != nil {

@@ -28,7 +28,7 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	arrived []byte // what read takes instead of the request's Body; see arrivedBody
+	arrived []byte // if not nil, body.read uses these bytes instead of the request's Body; see arrivedBody
 
 	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before
 	// memory is reserved for a body above smallBody, appender.precheck tests whether the append is certain to fail.

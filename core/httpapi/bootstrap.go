@@ -25,7 +25,7 @@ type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
 	updates  *store.Page
-	mem      reservation // memory for one piece of each of the two pages, and for the write buffer
+	mem      reservation // memory for one store.Piece of each of the two pages, and for the write buffer
 }
 
 // size returns the combined size of the snapshot and the messages, in bytes.

@@ -70,8 +70,8 @@ func (c *cachings) of(head http.Header, q *query) *caching {
 //
 // A long max-age is safe only if the URL can never refer to other bytes. But a stream can be deleted and created again
 // under the same name. So a page gets a long max-age only if the offset in the URL contains this stream's own
-// incarnation. Two kinds of offsets do not:
-//   - legacy offsets, which contain no incarnation;
+// incarnation, the number that tells such streams apart. Two kinds of offsets do not:
+//   - offsets in the format of release 0.1, which contain no incarnation;
 //   - offsets in the inherited part of a fork. They contain the source's incarnation, and so would also be valid for a
 //     later fork of the same name.
 //

@@ -66,7 +66,7 @@ func weight(parameters string) float64 {
 	return q
 }
 
-// compressor gzips a response body, one piece of a page at a time. An ordinary gzip writer keeps a window of earlier
+// compressor gzips a response body, one store.Piece at a time. An ordinary gzip writer keeps a window of earlier
 // data for as long as the response lasts. compressor compresses each piece independently and keeps no window, so a slow
 // client ties up only the memory of one piece.
 type compressor struct {

@@ -78,8 +78,9 @@ func streamCondition(tags []string) *stream.Condition {
 	return &stream.Condition{Match: tags}
 }
 
-// versionOf converts the entity tag of a page (see pageTag) into a version of the whole stream: its incarnation, its
-// tail, and whether it is closed. If-Match compares such versions, so this lets a client use a page's tag there.
+// versionOf converts the entity tag of a page (see pageTag) into a version of the whole stream: its incarnation (see
+// stream.Offset), its tail, and whether it is closed. If-Match compares such versions, so this lets a client use a
+// page's tag there.
 //
 // Only a page that ended at the tail reveals the version. So versionOf returns false if the tag has the flag "m", which
 // means that more data followed the page. It also returns false for a weak or malformed tag.

@@ -21,8 +21,9 @@ type controlHandler struct {
 const maxControl = 1 << 20
 
 // maxReport is the size limit for the body of a request in which a subscription's worker acknowledges streams (ack or
-// callback). One wake can list 10,000 streams, and the worker must be able to acknowledge them all. The limit allows
-// for the worst case: every path has the maximum length, and each of its bytes is a six-byte JSON escape (\u00XX).
+// callback). One notification to the worker can list 10,000 streams, and the worker must be able to acknowledge them
+// all. The limit allows for the worst case: every path has the maximum length, and each of its bytes is a six-byte JSON
+// escape (\u00XX).
 const maxReport = 64 << 20
 
 // controlLimit returns the maximum body size of a request to the subscription API. path is relative to Root.

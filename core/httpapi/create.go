@@ -126,7 +126,7 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	return nil
 }
 
-// nameTaken reports whether a stream or an incomplete fork already has the given name.
+// nameTaken reports whether the name belongs to a stream, or to a fork whose creation has not finished.
 func (h *creator) nameTaken(r *http.Request, name stream.Name) bool {
 	_, err := h.present.Head(r.Context(), name)
 	return err == nil || errors.Is(err, stream.ErrIncompleteFork)

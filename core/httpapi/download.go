@@ -8,16 +8,17 @@ import (
 	"ursula/core/store"
 )
 
-// minBurst is the fewest remaining bytes of a page for which a burst is worth setting up.
+// minBurst is the fewest remaining bytes of a page for which a writev.Burst is worth setting up.
 const minBurst = 1 << 20
 
-// download writes the pieces of one page to a client, in a burst where that pays.
+// download writes one page to a client, one store.Piece at a time. For a large page of often-read data, it uses a
+// burst: zero-copy writes with a larger socket send queue (see writev.Burst).
 type download struct {
 	w      http.ResponseWriter
 	conn   *writev.Conn
 	client writeDeadline
 	mem    *reservation
-	bursts *writev.Bursts // nil if the body is not the stored bytes, or a burst was tried already
+	bursts *writev.Bursts // nil if the body is compressed or NDJSON, or a burst was tried already
 	burst  *writev.Burst
 }
 
@@ -30,7 +31,7 @@ func (d *download) send(page *store.Page, parts [][]byte) error {
 	if d.burst == nil {
 		return d.conn.Send(d.w, parts)
 	}
-	if page.Last() { // before the last bytes, so that a complete response is never reset
+	if page.Last() { // end the burst first: aborting it later would reset the connection after a complete response
 		if err := d.burst.End(); err != nil {
 			return err
 		}
@@ -38,8 +39,9 @@ func (d *download) send(page *store.Page, parts [][]byte) error {
 	return d.burst.Send(d.w, parts, page.Blocks)
 }
 
-// drainCheck returns the function that watches a response while the queue of its burst drains. As at other times, each
-// piece that the client reads counts as progress, and eviction and revocation abort the response.
+// drainCheck returns the callback for pace.Drain, which waits for the socket's send queue to shrink after a burst. The
+// callback records progress for each store.PieceBytes sent, so that the response does not count as stalled. It fails if
+// another request has aborted the response to get its memory, or if the client's permission is revoked.
 func drainCheck(w http.ResponseWriter, client writeDeadline, mem reservation) func(sent int) error {
 	unreported := 0
 	return func(sent int) error {

@@ -68,8 +68,8 @@ func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 //   - the change has no data.
 //
 // The last case is for a change that closes a fork which has only inherited bytes. Offsets in inherited bytes carry the
-// source's incarnation, and so must the offset of such a fork's tail. The shared encoding would put the fork's
-// incarnation into that offset.
+// source's incarnation (see stream.Offset), and so must the offset of such a fork's tail. The shared encoding would put
+// the fork's incarnation into that offset.
 func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 	if enc.records != nil || enc.lines || len(entries) > 1 || enc.nHeld > 0 || entries[0].To == entries[0].From {
 		return nil
@@ -172,8 +172,9 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 	}
 }
 
-// appendRecords encodes whole JSON records as SSE data events, and appends these to out. The records are given in
-// stored form, together with the stream position where they start. Each event has at most enc.maxRecords records.
+// appendRecords encodes whole JSON records as SSE data events, and appends these to out. The records are given as
+// stored (see stream.FrameJSON), together with the stream position where they start. Each event has at most
+// enc.maxRecords records.
 func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
 	for len(stored) > 0 {
 		length, count := stream.SkipJSON(stored, enc.maxRecords)

@@ -34,7 +34,8 @@ type sseHandler struct {
 // with an HTTP status. An error that occurs later just closes the connection, and the client gets that error when it
 // reconnects.
 //
-// If serve returns an error, the caller must end q.grant. Otherwise the grant is ended when the response ends.
+// If serve returns an error, the caller must call q.grant.End. Otherwise serve or its reader does when the response
+// ends.
 func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.Name, q *query) error {
 	f, page, err := h.openReader(w, r, name, q)
 	if err != nil {

@@ -21,7 +21,7 @@ type encoder func(*stream.Event) any
 // frameEncoders holds the functions that turn a stream change into a frame: the SSE events that all live readers of the
 // stream can share.
 type frameEncoders struct {
-	current, legacy [3]encoder // by sse.Encoding; legacy is for streams with legacy offsets
+	current, legacy [3]encoder // by sse.Encoding; legacy is for streams with the offset format of release 0.1
 	cursors         cursors
 }
 

@@ -240,8 +240,8 @@ func operation(method string) access.Operation {
 	return ""
 }
 
-// serveGranted serves a request that the access policy allows, and ends the grant when the response ends. If it returns
-// an error, it has written no response.
+// serveGranted serves a request that the access policy allows, and calls grant.End when the response ends. If it
+// returns an error, it has written no response.
 func (h *Handler) serveGranted(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	t.client = grant.Client
 	if r.Method == http.MethodGet {

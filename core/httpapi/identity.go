@@ -10,7 +10,7 @@ import (
 
 const identityForm = `has 1 to 64 characters of A-Z, a-z, 0-9, "_" and "-"`
 
-// parseIdentity returns the identity in a request header, or "" without the header.
+// parseIdentity returns the stream identity (see identities) in a request header, or "" without the header.
 func parseIdentity(head http.Header, name string) (string, error) {
 	identity, found := header(head, name)
 	if found && !stream.IsIdentity(identity) {

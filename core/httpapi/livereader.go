@@ -27,7 +27,7 @@ type liveReader struct {
 	h           *sseHandler
 	watch       *feed.Watch
 	direct      syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
-	incarnation uint64          // the incarnation that offsets of new appends carry (stream.Info.Present)
+	incarnation uint64          // the Offset.Incarnation of newly appended bytes (stream.Info.Present)
 	silent      bool
 	timerFired  atomic.Bool // the timer fired
 	hungUp      atomic.Bool // the client hung up
@@ -217,9 +217,9 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 
 // appendMessages encodes the page's JSON messages as one SSE data event, and appends the event to out.
 //
-// A single message may be much larger than a piece. To bound memory, appendMessages does not always buffer the whole
-// event. Whenever the buffer grows larger than a piece, it sends the buffer to the client and empties it. If reading a
-// later piece fails, the event stays incomplete, and the client discards it.
+// A single message may be much larger than a store.Piece. To bound memory, appendMessages does not always buffer the
+// whole event. Whenever the buffer grows larger than a piece, it sends the buffer to the client and empties it. If
+// reading a later piece fails, the event stays incomplete, and the client discards it.
 func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
 	body := newPageBody(page, false)
 	for out = sse.AppendBegin(out, r.enc.next()); ; {

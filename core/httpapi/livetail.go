@@ -125,7 +125,7 @@ func (r *liveReader) revoke() {
 
 // tick runs when the reader's timer has fired. That happens twice per heartbeat interval, and also when the client
 // disconnects or its permission is revoked. tick returns false if the connection must end: its lifetime is over, the
-// client has left, or the grant is revoked.
+// client has left, or its permission is revoked.
 //
 // Otherwise tick sends a heartbeat if nothing was sent since the previous tick. To detect that, tick sets r.silent, and
 // every send clears it. Clearing a flag is cheaper than reading the clock on every send.

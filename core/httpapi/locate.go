@@ -61,7 +61,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if current != nil {
 		info = *current
 	} else {
-		// Ask for the latest state. The checkpoint that an edge reads may lack records that the client has already seen.
+		// Ask for the latest state. The state saved in the object store, which edge servers read, may lack records that
+		// the client has already seen.
 		info, err = l.present.Head(ctx, name)
 	}
 	if err == nil && !info.Counted {

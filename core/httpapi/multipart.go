@@ -90,8 +90,8 @@ func (p *multipartWriter) close() error {
 	return p.err
 }
 
-// binary writes one piece of a non-JSON stream to the multipart response. Each record becomes one part of the response.
-// at is the stream position where the piece starts, and piece.Ends has the positions where records end.
+// binary writes one store.Piece of a non-JSON stream to the multipart response. Each record becomes one part of the
+// response. at is the stream position where the piece starts, and piece.Ends has the positions where records end.
 func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	ends := piece.Ends
 	for _, part := range piece.Parts {

@@ -45,8 +45,8 @@ type Options struct {
 	// Default: always false.
 	IsTail func(name stream.Name, at stream.Offset) bool
 
-	// Level returns the cluster's feature version. It must not block. Default: the newest version that this build
-	// supports.
+	// Level returns the cluster's feature version, which says what all members support. It must not block. Default: the
+	// newest version that this build supports.
 	Level func() uint64
 
 	// Elsewhere forwards a request to another server. If it is set, the handler serves only reads of streams itself,

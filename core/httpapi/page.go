@@ -52,8 +52,8 @@ type pageWriter struct {
 	bursts       writev.Bursts
 }
 
-// load reserves memory for a page and reads its first piece. Call it before writing the response headers, so that a
-// failure can still be reported with an HTTP error status. The caller releases the reservation.
+// load reserves memory for a page and reads its first piece (see store.Piece). Call it before writing the response
+// headers, so that a failure can still be reported with an HTTP error status. The caller releases the reservation.
 func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
 	size := int64(page.Next - page.From)
 	s := reservation{memory: p.responses, client: client, isLarge: size > smallBody}

@@ -22,7 +22,7 @@ const (
 )
 
 // query describes a GET of a stream. It holds the parsed URL parameters, the stream that the URL names, and the
-// request's grant.
+// request's permission (access.Grant).
 type query struct {
 	target    target
 	grant     access.Grant

@@ -65,7 +65,7 @@ func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, gra
 }
 
 // admitLive counts a long-poll or an SSE connection against the server's limit on live reads. The read stays counted
-// until its grant ends. If the limit leaves no room, admitLive returns an error that wraps feed.ErrTooManyWaiters.
+// until grant.End is called. If the limit leaves no room, admitLive returns an error that wraps feed.ErrTooManyWaiters.
 func (h *readHandler) admitLive(ctx context.Context, grant *access.Grant) error {
 	if !newSlot(h.liveSlots, grant).take(ctx, 1) {
 		return fmt.Errorf("%w: --max-waiters allows %d on this server, and all are in use", feed.ErrTooManyWaiters, h.liveSlots.Size())
@@ -136,8 +136,8 @@ func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *st
 		return err
 	}
 	version := page.Info.Version()
-	// An edge may serve a read with max_bytes from a checkpoint. The tail in page.Info may then be outdated. The whole
-	// stream's tag depends on the tail, so look the stream up again.
+	// An edge (a server without replicas) may serve a read with max_bytes from a checkpoint in the object store. The
+	// tail in page.Info may then be outdated. The whole stream's tag depends on the tail, so look the stream up again.
 	if q.limit > 0 && !version.Closed {
 		info, err := h.reader.Head(r.Context(), q.target.name)
 		if err != nil {
@@ -175,7 +175,8 @@ func setPosition(head http.Header, page *store.Page) {
 	}
 }
 
-// pageTag returns the page's entity tag. It consists of the incarnation, the byte range, and these flags:
+// pageTag returns the page's entity tag. It consists of the incarnation (see stream.Offset), the byte range, and these
+// flags:
 //   - c if the stream is closed at the end of the page;
 //   - m if more data follows;
 //   - n for NDJSON;
@@ -273,7 +274,8 @@ func wantsLines(accept []string) bool {
 	return weights[typeLines] > weights["application/json"]
 }
 
-// lines is a converter from the stored form of JSON messages to NDJSON. It processes a page piece by piece.
+// lines is a converter from stored JSON messages, each followed by ",\n", to NDJSON. It processes a page piece by
+// piece.
 type lines struct {
 	out  []byte
 	held bool // the last piece ended with a comma, which is held back because it may be part of the message separator

@@ -86,8 +86,8 @@ func setRetained(head http.Header, info *stream.Info) {
 	}
 }
 
-// describeHistory sets two kinds of headers on a HEAD response: the range that the stream retains, and the stream's
-// digest if it has one.
+// describeHistory sets two kinds of headers on a HEAD response: the range that the stream retains, and the running
+// SHA-256 of its bytes if it has one.
 func describeHistory(head http.Header, info *stream.Info) {
 	describeRetained(head, info)
 	if info.Digest != nil {

@@ -109,7 +109,8 @@ func IsStream(u *url.URL) bool {
 }
 
 // Values of the Stream-Extensions response header, which lists protocol extensions. A response gets tokenAffinity if
-// the request's URL has an affinity key, and tokenTransaction if the URL names a transaction (see advertisePath).
+// the request's URL has an affinity key (see target.affine), and tokenTransaction if the URL names a transaction (see
+// advertisePath).
 const (
 	tokenAffinity    = "path-affinity-v1"
 	tokenTransaction = "group-append-transaction-v1"

@@ -19,7 +19,7 @@ type target struct {
 	name   stream.Name // "" for a bucket; for $transaction, "bucket/affinity-key"
 	part   string      // subresource, "" without one
 	at     string      // the subresource's offset, from the path or, in the built-in bucket, from ?offset=; may be ""
-	affine bool        // the path has an affinity key
+	affine bool        // the path is /{bucket}/{affinity key}/...; streams with one key share a Raft group
 	client string      // whose limits the request counts against (access.Grant.Client); set once it is allowed
 	signed bool        // the request was allowed by the token of a signed URL; set only for PUT of a stream
 }

@@ -19,8 +19,8 @@ const maxOperations = 64
 
 var errTransaction = errors.New("invalid transaction")
 
-// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams whose affinity key
-// is {key}.
+// transaction serves POST /{bucket}/{key}/$transaction, which atomically appends to several streams below
+// /{bucket}/{key}/. The segment {key}, the affinity key, keeps them in one Raft group.
 func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target) error {
 	if r.Method != http.MethodPost {
 		return notAllowed(w, "POST, OPTIONS")

@@ -13,7 +13,8 @@
 // credentials, and the responses reveal no stream.
 //
 // Two credentials are checked outside the Policy: the cluster's admin secret, for changes through the admin API, and
-// the token issued with a subscription's wake, for the worker's ack, callback and release requests.
+// the token issued with a wake (a subscription's notification of new data), for the worker's ack, callback and release
+// requests.
 package access
 
 import (
@@ -75,7 +76,7 @@ type Policy interface {
 	Allow(r *http.Request, op Operation, name string) (Grant, error)
 }
 
-// Prompt is a Policy that an event loop can ask.
+// Prompt is a Policy that can answer without blocking, as an event loop requires.
 type Prompt interface {
 	// TryAllow returns the grant that Allow would return, if it can do so without blocking. Otherwise, or if Allow
 	// would refuse, it returns false and has no effect.

@@ -1,7 +1,7 @@
 // Package async is the interface between an event loop and the handlers that run on it.
 //
-// A request on a loop has three steps. The handler prepares it, submits it together with the other requests of the
-// loop's round, and responds once it has completed. All three run on the loop's goroutine, and none may block.
+// A request on a loop has three steps. The handler prepares it, submits it together with the other requests of that
+// loop iteration, and responds once it has completed. All three run on the loop's goroutine, and none may block.
 //
 // A handler may decline any request. The server then passes it to the ordinary http.Handler, on a goroutine.
 package async
@@ -23,13 +23,13 @@ type Request struct {
 	Body []byte        // valid until Prepare returns
 
 	// Pipelined means that the request has the same connection and path as the one that was prepared before it, in the
-	// same round. It must take effect after that one.
+	// same loop iteration. It must take effect after that one.
 	Pipelined bool
 
 	Completion Completion
 }
 
-// Completion returns a request to its loop.
+// Completion notifies the event loop that a request's result is ready.
 type Completion interface {
 	// Complete has the loop call Respond. The handler calls it once, from any goroutine. It does not block.
 	Complete()

@@ -93,7 +93,8 @@ func (c *Conn) release() error {
 // event loop, which has no blocked read that would fail when the listener evicts the connection. notify must not block.
 func (c *Conn) OnClose(notify func()) { c.onClose.Store(&notify) }
 
-// IsSpare reports whether the connection is above the limit, so that Charge may close others or fail. c may be nil.
+// IsSpare reports whether the connection is above the connection limit. If so, Charge may close another connection to
+// make room for it, or fail. c may be nil.
 func (c *Conn) IsSpare() bool { return c != nil && c.spare.Load() }
 
 // lingerTime is how long the server keeps reading and discarding a client's bytes after Conn.Close, so that the client

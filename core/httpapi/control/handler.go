@@ -1,6 +1,6 @@
 // Package control serves the subscription API below /v1/stream/__ds/ (PROTOCOL.md 6 and 7). Through it, clients manage
-// subscriptions, workers claim and acknowledge wakes, and webhook receivers get the public keys that verify webhook
-// signatures.
+// subscriptions, workers claim and acknowledge wakes (notifications that streams have new data), and webhook receivers
+// get the public keys that verify webhook signatures.
 //
 // The package defines the JSON forms of requests and responses, and maps errors to HTTP statuses and error codes. Every
 // error response is a problem document with an additional JSON field, "error": {"code", "message", ...}. Storing

@@ -12,7 +12,7 @@ import (
 	"ursula/core/subscription"
 )
 
-// Hop forwards requests about a subscription to the node that leads the subscription's group. That node holds the
+// Hop forwards requests about a subscription to the leader of the Raft group that stores it. That node holds the
 // subscription's timers and pending deliveries. Such requests are few and small, so they are proxied as plain HTTP over
 // a node-to-node connection. The receiving node serves them itself, and never forwards them again, so they cannot loop
 // between nodes.
@@ -70,9 +70,10 @@ func (h *Hop) Or(here http.Handler) http.Handler {
 	})
 }
 
-// OrAny returns the handler for subscription requests on an edge, which must forward all of them. Like Hop.Or, it
-// forwards a request to the leader of the subscription's group. If no leader is known, or the request is not about a
-// single subscription, it forwards the request to the node that reachable returns. If that is "", the status is 503.
+// OrAny returns the handler for subscription requests on an edge (a server without replicas), which must forward all of
+// them. Like Hop.Or, it forwards a request to the leader of the subscription's group. If no leader is known, or the
+// request is not about a single subscription, it forwards the request to the node that reachable returns. If that is
+// "", the status is 503.
 func (h *Hop) OrAny(reachable func() string) http.Handler {
 	return h.Or(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if node := reachable(); node != "" {

@@ -17,7 +17,7 @@ import (
 // only after the body has been decoded, so anybody can make the server decode such a body. These limits bound the
 // memory that the decoding needs.
 const (
-	maxAcks     = 20_000                  // twice the maximum number of streams in one wake
+	maxAcks     = 20_000                  // twice the maximum number of streams in one notification to a worker
 	maxAckBytes = 2 * stream.MaxNameBytes // limit on an ack's decoded path and offset together
 	maxGap      = 1 << 20                 // most bytes of JSON to read before, between or after the acks
 )

@@ -11,7 +11,7 @@ import (
 )
 
 // allow checks that the client may read the streams that the subscription's configuration names, and may append to the
-// stream that receives the subscription's wakes (config.WakeStream).
+// stream that receives the subscription's notifications (config.WakeStream).
 func (h *handler) allow(r *http.Request, config wake.Config) error {
 	ask := func(op access.Operation, path string) error {
 		grant, err := httpapi.Ask(h.options.Access, r, op, stream.DefaultBucket+"/"+wake.NormalisePath(path))

@@ -32,7 +32,7 @@ const (
 type cursor struct {
 	Start           // where the next read begins; the inbox reads Start.Name concurrently
 	id       uint64 // the stream's Info.ID, to detect that it was recreated; 0 before the first read
-	present  uint64 // the incarnation that newly appended bytes have (Info.Present)
+	present  uint64 // the Offset.Incarnation of newly appended bytes (Info.Present)
 	encoding sse.Encoding
 	legacy   bool
 	phase    phase

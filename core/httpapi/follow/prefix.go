@@ -22,7 +22,7 @@ const (
 	infoOverhead = 400
 
 	// maxHeads bounds the concurrent look-ups of changed streams. Each look-up times out after headTimeout, so that a
-	// group without a leader does not hold up the streams of other groups.
+	// Raft group without a leader does not hold up the streams of other groups.
 	maxHeads    = 128
 	headTimeout = 2 * time.Second
 

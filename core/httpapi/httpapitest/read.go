@@ -24,8 +24,8 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 	})
 }
 
-// Sources returns the number of store.Source values in use. A page holds one to fetch its later pieces, until the page
-// is released. Tests use the number to detect pages that were never released.
+// Sources returns the number of store.Source values in use. A page holds one to fetch each store.Piece after the first,
+// until the page is released. Tests use the number to detect pages that were never released.
 func (s *Store) Sources() int { return int(s.sources.Load()) }
 
 func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error) {
@@ -43,8 +43,8 @@ func (s *Store) first(name stream.Name, r store.ReadRequest) (stream.Plan, error
 
 func (s *Store) pieceBytes() uint64 { return cmp.Or(s.Piece, store.PieceBytes) }
 
-// planner implements page.Planner. It needs only the state machine, because this store keeps all data in memory and has
-// no cold objects.
+// planner implements page.Planner. It needs only the state machine, because this store keeps all data in memory and
+// none in an object store.
 type planner struct{ machine *stream.Machine }
 
 // Plan implements page.Planner.

@@ -23,7 +23,7 @@ type Store struct {
 	// Before, when set, is called before each operation ("create", "append", "change", "delete", "head", "read",
 	// "fetch") without the lock. If it returns an error, the operation fails with that error.
 	Before func(op string, name stream.Name) error
-	// Piece is the maximum size in bytes of one piece of a page. The default is store.PieceBytes.
+	// Piece is the maximum size in bytes of one store.Piece. The default is store.PieceBytes.
 	Piece uint64
 
 	sources atomic.Int64

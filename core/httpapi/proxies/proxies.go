@@ -51,7 +51,7 @@ func (t Trusted) Handler(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { next.ServeHTTP(w, t.restore(r)) })
 }
 
-// Async is Handler for an event loop.
+// Async is like Trusted.Handler, but wraps the handler of an event loop.
 func (t Trusted) Async(next async.Handler) async.Handler {
 	if len(t) == 0 {
 		return next

@@ -42,7 +42,8 @@ const (
 )
 
 // AppendData appends an SSE data event with the bytes in parts to dst. next becomes the event's id, and must be the
-// stream offset after those bytes. With the JSON encoding, the bytes must be one or more whole messages in stored form.
+// stream offset after those bytes. With the JSON encoding, the bytes must be one or more whole messages, each followed
+// by ",\n".
 func AppendData(dst []byte, encoding Encoding, parts [][]byte, next stream.Offset) []byte {
 	dst = AppendBegin(dst, next)
 	switch encoding {

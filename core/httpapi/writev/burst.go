@@ -27,10 +27,10 @@ const (
 // Bursts limits the number of bursts, and with it their kernel memory and file descriptors. The zero value is ready.
 type Bursts struct{ active atomic.Int32 }
 
-// Burst sends a part of a large response to a fast client: with a larger send window, and without copying where package
-// zerocopy allows it. Neither saves anything without the other.
+// Burst sends a part of a large response to a fast client: with a larger send window (the kernel's limit on unsent
+// bytes), and without copying where package zerocopy allows it. Neither saves anything without the other.
 //
-// A burst counts against MaxBursts until the socket's queue is back within its usual limit, or is set to be discarded.
+// A burst counts against MaxBursts until the socket's queue is back within its usual limit, or Close abandons it.
 type Burst struct {
 	bursts *Bursts
 	conn   *Conn
@@ -90,7 +90,7 @@ func (b *Burst) Send(w io.Writer, pieces [][]byte, blocks []*ring.Block) error {
 	return err
 }
 
-// write sends the parts in order. It groups neighbours that are shared, and those that are copied.
+// write sends the parts in order. It batches adjacent parts that are sent the same way: by reference or by copy.
 func (b *Burst) write(parts net.Buffers, blocks []*ring.Block) (sent int, err error) {
 	var copied net.Buffers
 	flush := func() {

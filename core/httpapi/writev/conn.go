@@ -6,7 +6,7 @@
 // slices, and sends everything with one writev. The function Of returns nil for HTTP/2, where several requests write at
 // a time, and for TLS; a nil Conn does not buffer.
 //
-// A Burst sends a large response with a larger send window, and without copying.
+// A Burst sends a large response with a larger socket send queue, and without copying.
 //
 // A write fails if the client does not read for too long (package pace).
 package writev

@@ -11,13 +11,14 @@ import (
 
 const supported = true
 
-// detach drops the process's references to the pages. After MADV_FREE, a write could still reach them.
+// detach drops the process's references to the memory pages. MADV_FREE would not do: a later write could still change
+// pages that a socket is sending.
 func detach(pages []byte) error { return unix.Madvise(pages, unix.MADV_DONTNEED) }
 
 // pipeBytes is the capacity that a Pipe asks for. A smaller one only takes more system calls.
 const pipeBytes = 512 << 10
 
-// Pipe carries page references to a socket. It takes two file descriptors, and is for one goroutine.
+// Pipe carries references to memory pages to a socket. It takes two file descriptors, and is for one goroutine.
 type Pipe struct {
 	out, in int
 	vectors []unix.Iovec

@@ -1,4 +1,4 @@
-// Package zerocopy passes hot bytes to a socket by reference, with vmsplice and splice on Linux.
+// Package zerocopy passes in-memory stream data to a socket by reference, with vmsplice and splice on Linux.
 //
 // The kernel reads such memory long after the call has returned: until the peer has acknowledged the bytes or, over
 // loopback, has read them. It never reports when that is. Two invariants keep the bytes intact:
@@ -16,7 +16,7 @@ import (
 )
 
 // Copies is how often a block is copied before it is passed by reference. Replacing detached pages costs about as much
-// as this many reads save, and most bytes are read once.
+// as zero-copy saves over this many reads, and most bytes are read once.
 const Copies = 8
 
 // Shared is memory that the kernel may refer to for any length of time.

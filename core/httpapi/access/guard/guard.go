@@ -129,7 +129,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	return grant, nil
 }
 
-// TryAllow implements access.Prompt, for single appends of clients that are in the cache.
+// TryAllow implements access.Prompt, for single appends of clients whose credential is cached.
 func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string, pipelined bool) (access.Grant, bool) {
 	if op != access.Append || r.Method != http.MethodPost || isTransactionPart(r, name) {
 		return access.Grant{}, false
@@ -205,7 +205,7 @@ func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool 
 // isExempt reports whether the guard lets a request pass without authenticating its client. That applies to:
 //   - admin requests, if they have the admin secret, or if the admin port is open because no rule grants access to it;
 //   - reads of the public keys for webhook signatures;
-//   - subscription requests that carry the token of a wake, which their handler checks.
+//   - subscription requests that carry the token of a wake (a notification of new data), which their handler checks.
 func (g *Guard) isExempt(s *state, r *http.Request, op access.Operation, name string) bool {
 	switch op {
 	case access.Administer:

@@ -94,7 +94,7 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 
 // seesTransaction reports whether the principal may know that a transaction endpoint exists. If so, a refused request
 // gets 403 instead of 404. Both of these must hold:
-//   - The name has the form "bucket/key/$transaction", where key is an affinity key.
+//   - The name has the form "bucket/key/$transaction", where key is the first path segment of the streams it writes.
 //   - The principal has a permission on some stream below "bucket/key/".
 func (g *Grants) seesTransaction(name string) bool {
 	key, found := strings.CutSuffix(name, "/$transaction")

@@ -122,7 +122,7 @@ type Limit struct {
 // Only holds the permissions of a signed URL. The URL's holder may do only what these fields allow.
 type Only struct {
 	Bucket string // "" is the default bucket
-	Stream string // path in the bucket, with the affinity key if there is one
+	Stream string // path in the bucket, with the affinity key (the first of two segments) if there is one
 	Prefix bool   // Stream is a path prefix, without a trailing "*"
 	May    []string
 }

@@ -21,7 +21,7 @@ const (
 	SignedURL Kind = "url"
 )
 
-// Identity is the unique key of a principal, and is unrelated to a stream's identity. It includes the kind of
+// Identity is the unique key of a principal, and is unrelated to the Stream-Identity header. It includes the kind of
 // credential, because a subject name is unique only within one kind. For example, a JWT for "backend" and a token-file
 // entry for "backend" are different principals.
 type Identity struct {

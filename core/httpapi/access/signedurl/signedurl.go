@@ -44,7 +44,7 @@ var (
 type Permission struct {
 	Stream  string   `json:"stream,omitempty"` // path below /v1/stream/
 	Bucket  string   `json:"bucket,omitempty"`
-	Path    string   `json:"path,omitempty"`   // below /{bucket}/, with the affinity key if there is one
+	Path    string   `json:"path,omitempty"`   // the whole path below /{bucket}/
 	Prefix  string   `json:"prefix,omitempty"` // beginning of paths
 	May     []string `json:"may"`              // read, append, create, delete
 	Subject string   `json:"sub,omitempty"`
