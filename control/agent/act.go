@@ -108,8 +108,8 @@ func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) err
 	return err
 }
 
-// setLeaseHolder gives the restart lease to a node, or frees the lease if holder is "". It does nothing if the stored
-// lease has changed since this agent last read it.
+// setLeaseHolder gives a node the restart lease (the sole right to restart), or frees the lease if holder is "". It
+// does nothing if the stored lease has changed since this agent last read it.
 func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) error {
 	err := a.objects.write(ctx, leaseKey, a.lease.version, Lease{Holder: holder, Heartbeat: seen.Heartbeat + 1})
 	if isConflict(err) {
@@ -121,7 +121,7 @@ func (a *Agent) setLeaseHolder(ctx context.Context, seen Lease, holder string) e
 // stepTimeout is how long one rollout step may block the agent's loop. The step is resumed in the next iteration.
 const stepTimeout = 2 * time.Second
 
-// roll starts or resumes the rollout plan for this node.
+// roll starts or resumes this node's graceful restart, whose steps are saved as a rollout.Plan.
 func (a *Agent) roll(ctx context.Context, v View) error {
 	file, err := rollout.Open(a.FS, path.Join(a.State, planFile))
 	if err != nil {

@@ -49,8 +49,8 @@ type Certificates interface {
 	// Refresh renews the node's TLS files if they are due. caSecret names the shared secret that holds the cluster's
 	// CA.
 	Refresh(ctx context.Context, caSecret string) error
-	// RefreshEdges renews the edges' certificate if it is due. The certificate is stored in edgeSecret, and signed by
-	// the CA in caSecret.
+	// RefreshEdges renews the edge servers' certificate (see ca.Edges) if it is due. The certificate is stored in
+	// edgeSecret, and signed by the CA in caSecret.
 	RefreshEdges(ctx context.Context, caSecret, edgeSecret string) error
 	// Complete reports whether all files exist.
 	Complete() bool
@@ -91,7 +91,7 @@ type Agent struct {
 	Options
 	objects objects
 	state   state
-	lease   observedLease // the restart lease as last read
+	lease   observedLease // the restart lease (see Lease) as last read
 	alarm   atomic.Bool
 
 	halted       string    // id of the recovery attempt that the process was stopped for

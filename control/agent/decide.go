@@ -10,17 +10,17 @@ const (
 	Idle      Verb = "idle"      // nothing to do
 	Wait      Verb = "wait"      // wait for the condition in Step.Why
 	Claim     Verb = "claim"     // give the data directory an id
-	Identify  Verb = "identify"  // create identity.json
+	Identify  Verb = "identify"  // create identity.json, which says who bootstraps the cluster
 	Bootstrap Verb = "bootstrap" // create the cluster with this node as its only member
 	Install   Verb = "install"   // install the binary and settings, and restart the process
 	Start     Verb = "start"     // start the process
 	Add       Verb = "add"       // add node Step.Peer to the cluster
 	Replace   Verb = "replace"   // replace member Step.Peer with a new data directory of the same node id
 	Remove    Verb = "remove"    // remove member Step.Peer
-	Take      Verb = "take"      // acquire the restart lease
+	Take      Verb = "take"      // acquire the restart lease, which lets one node at a time restart
 	Roll      Verb = "roll"      // restart the process without downtime
 	Yield     Verb = "yield"     // release the restart lease
-	Halt      Verb = "halt"      // stop the process for a recovery
+	Halt      Verb = "halt"      // stop the process while a Recovery replaces the cluster
 	Retire    Verb = "retire"    // set aside the data directory of a replaced cluster
 	Vacate    Verb = "vacate"    // move aside the objects of an earlier cluster that had no streams
 )
@@ -122,7 +122,7 @@ func release(v View) *Step {
 		return &Step{Do: Take, Why: "the node is to restart"}
 	case v.Process != Serving && (v.Installed != want || !v.Rolling):
 		return &Step{Do: Install, Why: "the node does not serve, and other files are wanted"}
-	case v.Rolling && v.Installed != want && v.lockedOut(): // a rollout would wait forever for the store
+	case v.Rolling && v.Installed != want && v.lockedOut(): // a Roll step would wait forever for the store
 		return &Step{Do: Install, Why: "the node cannot reach its object store, and other files are wanted"}
 	}
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}

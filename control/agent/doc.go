@@ -7,7 +7,7 @@
 //   - the contents of a data directory are never deleted. They are moved into a subdirectory only if a Recovery has
 //     replaced their cluster;
 //   - the member list changes only while every group has a leader, and members are replaced or removed one at a time;
-//   - a member's binary or settings change only while its agent holds the restart lease.
+//   - a member's binary or settings change only while its agent holds the cluster-wide restart lock (Lease).
 //
 // The agent polls, chooses one step with the pure function Decide, executes that step, and polls again. All its state
 // is in the object store, its own directory, the data directory and the cluster, so it can be killed at any time.

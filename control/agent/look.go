@@ -35,7 +35,7 @@ type View struct {
 	Secured   bool            // the cluster uses certificates, and this node has them
 	Installed Release         // binary and settings for the node's next start; zero if none were installed
 	Running   Release         // binary and settings that the process is known to run with
-	Rolling   bool            // this node has an unfinished rollout plan
+	Rolling   bool            // this node has an unfinished graceful restart (a rollout.Plan)
 
 	Process Process
 	Status  admin.Status // when the process is Serving
@@ -141,8 +141,8 @@ func (v View) missingProgram() string {
 	return ""
 }
 
-// leaseTimeout is how long the restart lease stays valid without a renewal. leaseRenewal is how often its holder renews
-// it.
+// leaseTimeout is how long the right to restart a node (see Lease) stays valid without a renewal. leaseRenewal is how
+// often its holder renews it.
 const (
 	leaseTimeout = 5 * time.Minute
 	leaseRenewal = time.Minute
@@ -265,7 +265,8 @@ func (a *Agent) refreshCertificates(ctx context.Context, v *View) {
 	a.refreshEdgeCertificate(ctx, v.Wanted)
 }
 
-// refreshEdgeCertificate renews the edges' certificate when due, if a secret is configured for it.
+// refreshEdgeCertificate renews the edge servers' certificate (see ca.Edges) when due, if a secret is configured for
+// it.
 func (a *Agent) refreshEdgeCertificate(ctx context.Context, w Wanted) {
 	if w.Edges == "" || w.Edges == a.edges && time.Since(a.edgesRenewed) < certificatePeriod {
 		return

@@ -129,8 +129,8 @@ func (v View) missing(id string) *Step {
 // blocker returns the reason why a membership change must wait, or "" if it need not. Every change waits while some
 // group has no leader. A removal or replacement also waits while another member is joining or leaving.
 //
-// An addition does not wait for other members. Several nodes can safely join at once, because the reconciler makes them
-// voters one at a time.
+// An addition does not wait for other members. Several nodes can safely join at once, because placement.Moves makes
+// them voters one at a time.
 func (v View) blocker(s *Step) string {
 	if leaderless := slices.ContainsFunc(v.Status.Groups, func(g placement.GroupStatus) bool { return g.Leader == "" }); leaderless {
 		_, why := admin.Healthy(v.Status)

@@ -134,8 +134,8 @@ func (o *Options) journal() (datadir.Journal, error) {
 	return o.Data.Journal()
 }
 
-// dropPlan deletes this node's rollout plan. Call it when the contents of the data directory are replaced, because the
-// plan was made for the node's former cluster.
+// dropPlan deletes the saved steps of this node's restart (a rollout.Plan). Call it when the contents of the data
+// directory are replaced, because the plan was made for the node's former cluster.
 func (o *Options) dropPlan() error {
 	if err := o.FS.Remove(path.Join(o.State, planFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err

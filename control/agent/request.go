@@ -86,7 +86,7 @@ func (r Request) check(v View) error {
 		return err
 	}
 	if pending := v.Record.Pending; pending.Retired != "" && r.From == "" && !r.Empty {
-		return pending.retiredError() // an earlier attempt set the cold objects aside, so they would seem lost
+		return pending.retiredError() // an earlier attempt moved the cluster's objects away, so they would seem lost
 	}
 	quorum, d := v.quorum(), v.Directory
 	founded := d.Disk != "" && v.Identity == v.Record.Identity && v.Identity.Disk == d.Disk && v.Record.Source == r.Source()
@@ -154,9 +154,9 @@ func (r Request) awaited(v View) []string {
 	})
 }
 
-// survivors returns the other nodes whose latest report says that their data directory has held streams. It leaves out
-// nodes of clusters that a recovery has replaced. A returned node may no longer exist, because a report stays in the
-// object store after its machine is gone.
+// survivors returns the other nodes whose agent's latest report (Machine) says that their data directory has held
+// streams. It leaves out nodes of clusters that a recovery has replaced. A returned node may no longer exist, because a
+// report stays in the object store after its machine is gone.
 func (v View) survivors() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(v.Machines)), func(id string) bool {
 		m := v.Machines[id]

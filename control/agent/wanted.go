@@ -24,7 +24,7 @@ type Wanted struct {
 	Nodes   map[string]Node `json:"nodes"`            // by node id
 	Serve   Settings        `json:"serve"`            // settings of `ursula serve`
 	Secret  string          `json:"secret,omitempty"` // name of the secret that holds the nodes' CA
-	Edges   string          `json:"edges,omitempty"`  // name of the secret that the edges' certificate is written to
+	Edges   string          `json:"edges,omitempty"`  // name of the secret for the edge servers' certificate (ca.Edges)
 }
 
 // Program says where to download the ursula binary. If URL is empty, the agent keeps the binary that is installed.

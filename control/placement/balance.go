@@ -51,8 +51,8 @@ func (p *planner) balance() {
 }
 
 // maxMoving limits how many groups are moved for balance at a time. The balancer plans no move while this many groups
-// have voters that do not yet match their replica sets. Groups under repair count towards the limit, but the limit
-// never delays a repair.
+// have voters that do not yet match their replica sets. Groups that planner.repair has changed count towards the limit,
+// but the limit never delays a repair.
 const maxMoving = 256
 
 // movable reports whether the balancer may move a replica of the group. All nodes in the group's replica set must be
@@ -294,8 +294,8 @@ func (p *planner) nodeLoads() []load {
 }
 
 // shares returns, for each node, the fraction of all groups of which it should hold a replica. For example, with 3
-// replicas per group on 6 nodes, that is 0.5. zones[i] is the zone number of node i. (The name is unrelated to a
-// group's share of slots.)
+// replicas per group on 6 nodes, that is 0.5. zones[i] is the zone number of node i. (The name is unrelated to
+// slot.Share.)
 //
 // A group's replicas are spread evenly over the zones first, and only then over the nodes. So if the zones differ much
 // in size, the nodes in small zones get larger fractions.

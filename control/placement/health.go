@@ -18,7 +18,7 @@ type Health struct {
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
 	MissingObjects Damage      `json:"missing_objects,omitzero"` // cold objects that streams need but are missing or damaged
-	DamagedRoots   Damage      `json:"damaged_roots,omitzero"`   // checkpoint roots that are damaged or missing
+	DamagedRoots   Damage      `json:"damaged_roots,omitzero"`   // damaged or missing objects that describe checkpoints
 	Certificate    Certificate `json:"certificate,omitzero"`     // the certificate that needs attention first
 }
 

@@ -15,7 +15,7 @@ func (p *movePlanner) evacuate() {
 			continue
 		}
 		to, ok := p.candidate(g, func(m Member) bool { return !m.avoided() })
-		if !ok { // accept even a member that has trouble with the object store, so that the drain can finish
+		if !ok { // accept even a member that has trouble with the object store, so that this leader can step down
 			to, ok = p.candidate(g, func(Member) bool { return true })
 		}
 		if ok {

@@ -62,7 +62,7 @@ func First(founders []string, groups, replicas int) Placement {
 	return p
 }
 
-// replicaCount returns how many replicas the group should have. The whole cluster depends on group 0, so with five
+// replicaCount returns how many replicas the group should have. Group 0 holds the cluster's metadata, so with five
 // or more nodes it gets at least five replicas and tolerates two failures.
 func replicaCount(group uint32, replicas, nodes int) int {
 	if group == 0 && nodes >= 5 {

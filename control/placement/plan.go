@@ -12,7 +12,7 @@ import (
 //
 // Plan changes a replica set by one node at a time. It normally waits until the group's voters match the set before it
 // changes the set again (see canExchange). So at any time, most nodes in a replica set are voters of the group and know
-// its leader. Edges and nodes outside the set can therefore find the leader by asking the nodes in the set.
+// its leader. Servers without a replica of the group can therefore find the leader by asking the nodes in the set.
 func Plan(v Input, current Placement) (next Placement, why []Change) {
 	next = current
 	if current.Groups != nil {

@@ -32,7 +32,7 @@ type Load struct {
 type Report struct {
 	MemberList uint64   `json:"member_list"`         // version of the member list that it uses, 0 for none
 	Placement  uint64   `json:"placement,omitempty"` // version of the placement that it uses, 0 for none
-	Unserved   int      `json:"unserved,omitempty"`  // number of groups whose leader it could not reach in its last round
+	Unserved   int      `json:"unserved,omitempty"`  // number of groups whose leader was unreachable in its last poll
 	Unfit      string   `json:"unfit,omitempty"`     // why it must not lead; "" if it may
 	Cold       Cold     `json:"cold,omitzero"`       // whether it can read all the cold objects that it needs
 	Bill       Bill     `json:"bill,omitzero"`       // its object store usage
@@ -116,8 +116,9 @@ func DecodeReport(data []byte) (Report, error) {
 	return r.Report, nil
 }
 
-// Cold describes whether a node can read all the cold objects that it needs. Without a shared object store, that
-// requires a copy of each object on the node's own disk. With a shared store, it requires working access to that store.
+// Cold describes whether a node can read all the cold objects (files of flushed stream data) that it needs. Without a
+// shared object store, that requires a copy of each object on the node's own disk. With a shared store, it requires
+// working access to that store.
 //
 // A node with a shared store counts all groups as Unseen until it has been able to write to that store.
 //

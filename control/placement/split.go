@@ -8,7 +8,8 @@ import (
 	"ursula/control/membership"
 )
 
-// Split is a decision to move half of a group's slots, or all of them, to a new group.
+// Split is a decision to move half of a group's slots (hash ranges of stream names), or all of them, to a new group,
+// the child.
 type Split struct {
 	Group uint32
 	All   bool

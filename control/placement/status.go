@@ -15,7 +15,7 @@ type Status struct {
 	Roster     uint64         `json:"roster"`               // the deprecated name of MemberList
 	Members    []MemberStatus `json:"members"`
 	Groups     []GroupStatus  `json:"groups"`
-	Moves      []string       `json:"moves"`               // moves in progress on the reporting node
+	Moves      []string       `json:"moves"`               // Raft changes that the reporting node is making; see Move
 	Placement  uint64         `json:"placement,omitempty"` // version of the placement, 0 for none
 	PerGroup   int            `json:"replicas,omitempty"`  // target replicas per group; 0 without a shared store, when every member has every group
 

@@ -72,9 +72,10 @@ type View struct {
 	Splitting bool      // a split is in progress
 }
 
-// wants reports whether the member should be a voter of the group. Without replica sets, every member should, unless it
-// is leaving the cluster. With replica sets, every member in the group's set should, even one that is leaving. A
-// leaving member stays in the set until Plan removes it, because there may be no replacement for it yet.
+// wants reports whether the member should be a voter of the group. If the placement has no replica sets
+// (Placement.Groups), every member should, unless it is leaving the cluster. With replica sets, every member in the
+// group's set should, even one that is leaving. A leaving member stays in the set until Plan removes it, because there
+// may be no replacement for it yet.
 func (v View) wants(g Group, m Member) bool {
 	if v.Placement.Groups == nil {
 		return m.stays()
@@ -234,7 +235,7 @@ func behind(followerIndex, leaderIndex uint64) uint64 {
 	return leaderIndex - followerIndex
 }
 
-// Slots describes how the slots are divided among the groups.
+// Slots describes how the slots (hash ranges of stream names) are divided among the groups.
 type Slots struct {
 	Of   []int    // number of slots, by group; 0 if the group holds no streams
 	Into []uint32 // by group, the child of a split in progress, or 0; the child may not exist yet

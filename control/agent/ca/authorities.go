@@ -75,7 +75,7 @@ func (a Authorities) Trusted() []byte {
 	return all.Bytes()
 }
 
-// Issue creates a key and a certificate for a node or for the edges, both in PEM.
+// Issue creates a key and a certificate for a node or for the edge servers (see Edges), both in PEM.
 func (a Authorities) Issue(subject pkix.Name, now time.Time) (certificate, key []byte, err error) {
 	signer, authority, err := a.signer(now)
 	if err != nil {

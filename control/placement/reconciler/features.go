@@ -25,7 +25,8 @@ func (k *Reconciler) features() placement.Features {
 	return placement.Features{Supported: k.Traits().Level, Recorded: k.Directory.FeatureVersion()}
 }
 
-// raiseFeatureVersion takes the next step towards a higher feature version. The upgrade has two phases:
+// raiseFeatureVersion takes the next step towards a higher feature version, which lets the cluster use newer formats.
+// The upgrade has two phases:
 //   - First, once all members' running processes support a version, each member records it in its data directory. From
 //     then on, that member cannot be rolled back to a release without that version.
 //   - Then, once all members have recorded the version, the leader of group 0 raises the cluster's version in the
@@ -36,8 +37,8 @@ func (k *Reconciler) raiseFeatureVersion(ctx context.Context, l membership.List,
 	own := k.features()
 	supported := l.Lowest(func(id string) uint64 { return reports[id].Features.Supported })
 	// Record the higher of two versions: the one that all members support, and the one that the cluster has already
-	// switched to (l.Decided). l.Decided matters after a disk rollback, when this node's data directory may record an
-	// older version than the cluster uses.
+	// switched to (l.Decided). l.Decided matters if this node's data directory was restored from an old copy, which may
+	// record an older version than the cluster uses.
 	if due := min(max(supported, l.Decided), own.Supported); due > own.Recorded {
 		err := k.Directory.RecordFeatureVersion(due)
 		if err != nil {

@@ -21,8 +21,8 @@ type outage struct {
 // observe records which groups this node cannot serve now, and since when.
 //
 // If more than maxGap has passed since the previous call, observe forgets the earlier start times. That happens when a
-// slow move or a slow disk delays the reconciler. A group may have had a leader between the two calls, and two short
-// elections must not count as one long outage.
+// slow placement.Move or a slow disk delays the reconciler. A group may have had a leader between the two calls, and
+// two short elections must not count as one long outage.
 func (o *outage) observe(own []placement.Replica, v placement.View, now time.Time, maxGap time.Duration) {
 	if now.Sub(o.polled) > maxGap {
 		o.since = nil

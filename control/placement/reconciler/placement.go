@@ -14,8 +14,8 @@ import (
 // set is changed only after the previous change is complete, that is, when the group's voters match the set.
 //
 // While the members do not all use the same object store, as during a migration, no replica set is changed. But the
-// child of a split still gets its first replica set. A child without a replica set would block rollouts, which wait
-// until every group's voters match the placement.
+// child of a split still gets its first replica set. A child without a replica set would block rolling restarts, which
+// wait until every group's voters match the placement.
 func (k *Reconciler) reconcilePlacement(ctx context.Context, r records, v placement.View) (progress bool) {
 	next, why := r.placement, []placement.Change(nil)
 	switch {

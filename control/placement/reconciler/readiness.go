@@ -37,7 +37,7 @@ func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(st
 }
 
 // RolloutBlocked returns the reason why a Kubernetes rolling update must pause at this node, or "" if it may continue.
-// It decides from the view of the last round (see placement.View.RolloutBlocked).
+// It decides from the reconciler's last poll of the members (see placement.View.RolloutBlocked).
 func (k *Reconciler) RolloutBlocked() string { return k.lastView().RolloutBlocked(k.Self, k.Limits) }
 
 func (k *Reconciler) lastView() placement.View {

@@ -62,7 +62,8 @@ func (b *begunOne) Done() { b.Answer(encodeOutcome(&b.proposals[0].Result, b.pro
 // MaxProposals is the most commands in a call of rpc.ProposeAll.
 const MaxProposals = 1024
 
-// BeginAll is Begin for rpc.ProposeAll. If it returns false, no command was executed, and Answer says so.
+// BeginAll is Begin for rpc.ProposeAll. If it returns false, no command was executed, and the caller must get the
+// response from Server.Answer.
 func (s *Server) BeginAll(payload []byte, reply Reply) (ok bool) {
 	parts, err := cutParts(payload)
 	if err != nil || len(parts) == 0 || len(parts) > MaxProposals {

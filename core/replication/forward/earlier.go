@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// ForEarlierEdges returns a variant of s that serves edges of releases 0.2 and 0.3. Those edges cannot decode the
-// StoredIdentity field of a stream, so this server omits the field from results and plans.
+// ForEarlierEdges returns a variant of s that serves edges (servers without replicas) of releases 0.2 and 0.3. Those
+// edges cannot decode the StoredIdentity field of a stream, so this server omits the field from results and plans.
 //
 // Normally, a node does not use a new field until the feature version shows that all members support it. That does not
 // protect edges. They are not members, so the feature version can rise while old edges are still running.

@@ -15,9 +15,9 @@ import (
 	"ursula/core/stream"
 )
 
-// Plans sends queries to other nodes in batches. All queries that wait for the same node share its next call, whatever
-// their groups are, and identical queries share a response. For linearizability, a query is answered only by a call
-// that was sent after the client's read began. Methods may be called concurrently.
+// Plans sends queries about streams (see Query) to other nodes in batches. All queries that wait for the same node
+// share its next call, whatever their groups are, and identical queries share a response. For linearizability, a query
+// is answered only by a call that was sent after the client's read began. Methods may be called concurrently.
 type Plans struct {
 	calls  rpc.Caller
 	method rpc.Method // rpc.Plan, or rpc.List

@@ -5,7 +5,8 @@
 // (docs/internals/formats/forward.md). A write is forwarded as a command. The leader checks that it can accept the
 // command, and then timestamps and proposes it. A read asks the leader for the read index, and is served from the local
 // replica once the replica has applied that index.
-// For a group without a local replica (Remote), the leader returns a read plan, and this node builds the page.
+// For a group without a local replica (Remote), the leader returns the locations of the requested bytes (a
+// stream.Plan), and this node builds the response.
 //
 // The errors listed in wire.go can be tested with errors.Is even if another node returned them.
 //
@@ -79,14 +80,14 @@ type Node interface {
 	// If BeginHere returns an error, no command was executed, and reply is not called. The error is group.ErrNoLeader
 	// if this node is not the leader, and ErrWaits if all commands might block.
 	BeginHere(group uint32, proposals []group.Proposal, reply group.Reply) error
-	// DriveHere finishes creating a pending fork, in a group that this node leads.
+	// DriveHere finishes creating a fork that is not visible yet, in a group that this node leads.
 	DriveHere(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error)
 	// PlanHere answers a query from this node's replica of a group.
 	PlanHere(ctx context.Context, group uint32, q *Query) (stream.Plan, error)
 	// ListHere lists streams or metadata entries from this node's replica of a group.
 	ListHere(ctx context.Context, l *List) (Listed, error)
 	// ReleaseHere returns a nil error if the given node may drop its replica of a group that this node leads. It also
-	// returns the group's commit position, which the given node needs to record its release position.
+	// returns the group's commit position, which a candidate's log must reach to get that node's vote from then on.
 	ReleaseHere(ctx context.Context, group uint32, node string) (group.Position, error)
 	// AgreeToVote returns nil if the leader may promote this node to a voter of the group. For that, this node must
 	// have a replica that is ready to vote and is not being dropped.

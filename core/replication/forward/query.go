@@ -13,13 +13,13 @@ import (
 // Query asks a node that has a replica of a group about one of the group's streams.
 type Query struct {
 	Name stream.Name
-	// Max is the number of bytes for which the query requests a read plan. The bytes start at From, or at the stream's
-	// tail if Now is set. If Max is 0, the query requests only the stream's metadata.
+	// Max is the number of bytes for which the query requests a read plan, the list of their locations. The bytes start
+	// at From, or at the stream's tail if Now is set. If Max is 0, the query requests only the stream's metadata.
 	Max  uint64
 	From stream.Offset
 	Now  bool
-	// ID selects an incarnation of the stream, even if the stream has since been deleted or its name reused. 0 selects
-	// the current incarnation.
+	// ID selects an incarnation (one lifetime of the stream's name), even if the stream has since been deleted or its
+	// name reused. 0 selects the current incarnation.
 	//
 	// If Renew is set, the query renews the TTL of the incarnation that ID selects. Set Renew when a client reads the
 	// stream itself. Do not set it when the query only fetches bytes that a fork inherits from the stream.
@@ -81,7 +81,7 @@ type List struct {
 type Listed struct {
 	Streams  []stream.Info `json:"streams,omitempty"`
 	Metadata []Entry       `json:"metadata,omitempty"`
-	Given    []uint32      `json:"given,omitempty"` // child groups to which this group has moved slots
+	Given    []uint32      `json:"given,omitempty"` // groups that were split off from this one
 
 	Usage *stream.BucketUsage `json:"usage,omitempty"`
 }

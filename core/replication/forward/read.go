@@ -28,7 +28,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	}
 }
 
-// historyTimeout is how long Current waits for an unresponsive leader. The limit keeps catch-up reads available during
+// historyTimeout is how long Current waits for an unresponsive leader. The limit keeps older data readable during
 // a leader failure. When Current gives up, a read of data before the stream's tail is served from the local replica,
 // without waiting for an election. That is safe even if the replica is behind, because those bytes never change.
 //

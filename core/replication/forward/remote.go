@@ -53,17 +53,17 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 	return result, err
 }
 
-// Drive asks the leader to finish creating a pending fork. Like Engine.Drive, it does not retry.
+// Drive asks the leader to finish creating a fork that is not visible yet. Like Engine.Drive, it does not retry.
 func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return askLeader(ctx, r, func(error) bool { return false }, func(leader string) (stream.Result, error) {
 		return r.send(ctx, leader, nil, rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
 	})
 }
 
-// Plan sends a query to the group's leader, and returns the resulting read plan.
-//   - If q.ID is 0, the query is about the stream's current incarnation, and the response is linearizable.
-//   - Otherwise q.ID names an incarnation that an earlier read has found. Such a query only continues that read, so its
-//     response need not be linearizable.
+// Plan sends a query to the group's leader, and returns the locations of the requested bytes.
+//   - If q.ID is 0, the query is about the stream that now has the name, and the response is linearizable.
+//   - Otherwise q.ID identifies the stream that an earlier read has found. Such a query only continues that read, so
+//     its response need not be linearizable.
 func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	query, since := q.encode(r.id), q.Since
 	return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
@@ -254,7 +254,7 @@ type consent struct {
 var ErrRefused = errors.New("refused")
 
 // Release asks the group's leader whether this node may drop its replica. If so, it returns the leader's commit
-// position, which the caller needs to record its release position (see raftgroup.Engine.Release).
+// position, which a candidate's log must reach to get this node's vote from then on (see raftgroup.Engine.Release).
 func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 	return askLeader(ctx, r, unanswered, func(leader string) (group.Position, error) {
 		c, err := askConsent(ctx, r.calls, leader, rpc.Release, r.id)

@@ -51,8 +51,8 @@ func (s *Server) propose(ctx context.Context, p *proposal) (stream.Result, error
 	return s.node.ProposeHere(ctx, p.group, &p.command)
 }
 
-// Drive answers rpc.Drive, which asks this node to finish creating a pending fork. The payload is a command that
-// identifies the fork.
+// Drive answers rpc.Drive, which asks this node to finish creating a fork that is not visible yet. The payload is a
+// command that identifies the fork.
 func (s *Server) Drive(ctx context.Context, _ string, payload []byte) ([]byte, error) {
 	p, err := decodePropose(payload)
 	if err != nil || p.command.Fork == nil {
@@ -150,8 +150,9 @@ func NotServing(m rpc.Method) ([]byte, error) {
 	return nil, err
 }
 
-// ForEdges wraps n so that it accepts only the commands that edges may propose: those that come from client requests.
-// It rejects internal commands, such as changes of the member list or of the locations of cold objects.
+// ForEdges wraps n so that it accepts only the commands that edges (servers without replicas) may propose: those that
+// come from client requests. It rejects internal commands, such as changes of the member list or of the locations of
+// cold objects.
 func ForEdges(n Node) Node { return forEdges{n} }
 
 type forEdges struct{ Node }

@@ -9,14 +9,14 @@ import (
 )
 
 // NeedsRetry reports whether the outcome of a proposal is not final, so that the caller must pass its command to
-// Propose. If the outcome is group.ErrUnknownOutcome, RetryOutcome applies to the result of that call.
+// Propose. If the outcome is group.ErrUnknownOutcome, the caller must check Propose's result with RetryOutcome.
 func NeedsRetry(p *group.Proposal) bool {
 	return p.Err != nil && (errors.Is(p.Err, ErrWaits) || mayRepeat(p.Command, p.Err))
 }
 
 // Start forwards up to MaxProposals commands to the leader as one call, for which no goroutine waits. It returns the
-// outbox that the caller must flush. The leader treats the commands as Node.BeginHere does. Start makes only one
-// attempt: see NeedsRetry.
+// queue that holds the call, which the caller must flush to send it. The leader treats the commands as Node.BeginHere
+// does. Start makes only one attempt: see NeedsRetry.
 //
 // If Start returns an error, nothing was sent, and reply is not called.
 func (e *Engine) Start(proposals []*group.Proposal, reply group.Reply) (rpc.Outbox, error) {

@@ -40,7 +40,8 @@ const (
 	maxPeriods   = 512  // at this count, adjacent periods are merged
 )
 
-// LineageKey is the key of the metadata entry in which a group records its lineage.
+// LineageKey is the key of the metadata entry in which a group records its lineage: the history of which leadership
+// wrote which span of its log (see manifest.Lineage).
 //
 // A restore from the object store must drop this entry, because the restored group starts a new log, to which the old
 // lineage does not apply. The prefix "cluster/" ensures that: all releases of the server drop the entries with that
@@ -90,8 +91,9 @@ func (b *Backlog) beginCheckpoint() {
 // Checkpointed records that the checkpoint begun by the last Replica.Cut is now complete in the object store. The
 // changes in that checkpoint leave the backlog.
 //
-// index is the log index in the checkpoint's root. It can be lower than b.cutIndex, for example if the caller found
-// nothing new to write and kept the previous root. The changes up to b.cutIndex count as checkpointed even then.
+// index is the log index in the root, the object that describes the checkpoint. It can be lower than b.cutIndex, for
+// example if the caller found nothing new to write and kept the previous root. The changes up to b.cutIndex count as
+// checkpointed even then.
 func (b *Backlog) Checkpointed(index uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -8,7 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Cache tracks the memory that stream entries use in all replicas of a node. It measures two things:
+// Cache tracks the memory that stream entries (the per-stream state) use in all replicas of a node. It measures two
+// things:
 //   - The number of stream entries in memory.
 //   - The "excess": the bytes that unusually large entries take beyond the size of an ordinary entry.
 //
@@ -22,7 +23,7 @@ type Cache struct {
 
 // gauge tracks one of the two quantities that a Cache limits: the number of stream entries, or their excess bytes (see
 // Cache). It tracks the quantity separately for two kinds of entries:
-//   - Idle entries can be spilled to the stream index.
+//   - Idle entries can be spilled: moved from memory to the stream index on disk.
 //   - Pinned entries must stay in memory, for example because their streams have unflushed bytes.
 type gauge struct {
 	limit        int64 // limit for the idle count; pinned entries are not limited
@@ -182,7 +183,8 @@ func (r *Replica) Fetch(name stream.Name) error {
 }
 
 // Due returns up to limit streams for which the leader should now propose a stream.OpExpire, for example because they
-// have expired or their grace period has ended. It also returns the time at which to call Due again.
+// have expired or the time for which expired streams are kept (at most grace) has passed. It also returns the time at
+// which to call Due again.
 //
 // stream.Machine.Due, which makes the selection, sees only cached streams. So this method first loads the entries of
 // the due streams from the stream index.

@@ -28,7 +28,7 @@ import (
 var (
 	// ErrOverloaded reports that the proposal queue is full. The command was not executed.
 	ErrOverloaded = errors.New("too many commands wait for the group")
-	// ErrNoSpace reports that the journal has no free space. The command was not executed.
+	// ErrNoSpace reports that the Raft log's disk is full. The command was not executed.
 	ErrNoSpace = errors.New("no space left for the group's log")
 	// ErrNoLeader reports that no leader was found in time. The command was not executed.
 	ErrNoLeader = errors.New("group has no leader")
@@ -74,8 +74,8 @@ type Engine interface {
 // Position describes a group's leader at one moment: its term, and how far it had committed its log. It is unrelated to
 // a position in a stream.
 //
-// ReadIndex is lower than Commit if the last committed entry has no commands, like a barrier. A read must wait for
-// ReadIndex and not for Commit, because such an entry never advances a replica's applied index.
+// ReadIndex is lower than Commit if the last committed entry has no commands, like a membership change. A read must
+// wait for ReadIndex and not for Commit, because such an entry never advances a replica's applied index.
 type Position struct {
 	Term      uint64
 	Commit    uint64 // index of the last committed entry; that entry's term is Term

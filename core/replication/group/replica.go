@@ -48,9 +48,9 @@ type Replica struct {
 	events []stream.Event
 }
 
-// NewReplica returns an empty replica of a group. share is the set of slots that the group owns initially. The replica
-// starts as a follower, and so evicts bytes as soon as they are flushed (see Lead). That keeps the replay of a long log
-// from filling the memory.
+// NewReplica returns an empty replica of a group. share is the set of slots (hash ranges of stream names) that the
+// group owns initially. The replica starts as a follower, and so evicts bytes as soon as they are flushed (see Lead).
+// That keeps the replay of a long log from filling the memory.
 func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	r := &Replica{observer: observer, initialSlots: share, machine: stream.OldestMachine(group), metadataSet: make(chan struct{})}
 	r.machine.Own(share)
@@ -58,8 +58,8 @@ func NewReplica(group uint32, share slot.Share, observer Observer) *Replica {
 	return r
 }
 
-// Lead tells the replica whether this node leads the group. A leader keeps flushed bytes in memory until the node needs
-// the space. A follower evicts them at once.
+// Lead tells the replica whether this node leads the group. A leader keeps bytes in memory after they are flushed to
+// the object store, until the node needs the space. A follower evicts them at once.
 func (r *Replica) Lead(leads bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,15 +67,15 @@ func (r *Replica) Lead(leads bool) {
 	r.machine.KeepFlushed(leads)
 }
 
-// Err returns an error that wraps stream.ErrIndex if the replica's index is damaged.
+// Err returns an error that wraps stream.ErrIndex if the replica's on-disk index of streams is damaged.
 func (r *Replica) Err() (err error) {
 	r.View(func(m *stream.Machine) { err = m.Err() })
 	return err
 }
 
 // View calls the given function with the state machine, under the read lock. The function must not block, modify the
-// machine, or use it after returning. To read a stream that may be idle, call Fetch first, so that the function does
-// not have to wait for the disk.
+// machine, or use it after returning. To read a stream whose entry may be only on disk, call Fetch first, so that the
+// function does not have to wait for the disk.
 func (r *Replica) View(read func(*stream.Machine)) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -5,8 +5,8 @@
 // raftsnap.Store. The caller provides the log and the transport. With a durable log this is the raft-wal engine, and
 // with an in-memory log the raft-memory engine.
 //
-// A new leader serves no request until a barrier of its own term has been applied. The package knows nothing about
-// shards, HTTP or the meaning of commands.
+// A new leader serves no request until a barrier (an empty log entry) of its own term has been applied. The package
+// knows nothing about how logs are stored on disk, HTTP or the meaning of commands.
 package raftgroup
 
 import (
@@ -106,7 +106,7 @@ func (e *Engine) Begin(proposals []*group.Proposal, reply group.Reply) error {
 	return e.batcher.Begin(proposals, reply)
 }
 
-// reserve reserves journal space, and fails if the disk is full.
+// reserve reserves space in the journal (the on-disk Raft log), and fails if the disk is full.
 func (e *Engine) reserve(bytes int) error {
 	if e.options.Reserve == nil || bytes == 0 {
 		return nil

@@ -136,7 +136,8 @@ func (o *Options) childStateOutdated() (bool, error) {
 //
 // The function LogEnd needs this value until the child stores its first snapshot. Until then, the child may have
 // neither log entries nor a snapshot on disk. Yet this node already tells the child's leader that the local log reaches
-// the split's index. If LogEnd reported a lower index after a restart, that would look like a disk rollback.
+// the split's index. If LogEnd reported a lower index after a restart, the disk would seem to have been restored from
+// an old copy.
 const firstKey = "First"
 
 // raiseTerm sets the current term in the stable store to the given term, unless the stored term is already at least as

@@ -188,8 +188,8 @@ func (e *Engine) tryFirst(term uint64) error {
 	start := Start{Term: term, Applied: e.Applied(), Index: e.raft.LastIndex() + 1}
 	var c *stream.Command
 	e.replica.View(func(m *stream.Machine) { c = e.options.FirstCommand(m, start) })
-	// c records in the group's lineage where the previous leadership's span of the log ends. If c was built from a
-	// state that lacks committed entries, every replica would record too early an end.
+	// c records in the group's history of leaderships (manifest.Lineage) where the previous leadership's span of the
+	// log ends. If c was built from a state that lacks committed entries, every replica would record too early an end.
 	if !e.isCurrentIn(term) {
 		return group.ErrNoLeader
 	}

@@ -91,7 +91,7 @@ func (n *snapshotTables) commit(sink raft.SnapshotSink, tables []stream.Table) e
 
 // Unsaved helps the caller decide when to call Save. It estimates how many stream entries are in index tables that the
 // newest snapshot on disk does not refer to. A restart cannot use those tables, and would have to rebuild their entries
-// from the log. The estimate is 0 while the group's feature version does not allow local snapshots, because a new
+// from the log. The estimate is 0 until the group's feature version (m.Level) allows local snapshots, because a new
 // snapshot could then not refer to the tables either.
 //
 // Provided that the current state is intact, Unsaved returns math.MaxInt in two cases, to force a snapshot:

@@ -293,8 +293,8 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 //   - A majority confirms, after the call began, that this node is the leader.
 //   - The committed configuration does not include the given node.
 //
-// MayRelease also returns the term and index of the last committed entry. The given node passes them to Release, which
-// uses them for that node's release position.
+// MayRelease also returns the term and index of the last committed entry. The given node passes them to Release, so
+// that it never votes for a candidate whose log ends earlier.
 func (e *Engine) MayRelease(ctx context.Context, id string) (at End, err error) {
 	if err := e.Confirm(ctx); err != nil {
 		return at, err

@@ -38,8 +38,8 @@ type Options struct {
 	// Bootstrap lists the initial voters, for a group that has no state yet. Every initial voter must be given the same
 	// list.
 	Bootstrap []string
-	// Share is the set of slots that the group owns initially. It is ignored once the replicated state records the
-	// group's slots. The default is all slots.
+	// Share is the set of slots (hash ranges of stream names) that the group owns initially. It is ignored once the
+	// replicated state records the group's slots. The default is all slots.
 	Share slot.Share
 	// Half is the group's initial state if the group is the child of a split, and nil otherwise. It is used only until
 	// the child has a Raft snapshot. The child's log indexes continue the parent's: its first entry follows the index
@@ -74,14 +74,15 @@ type Options struct {
 	// Clock returns the time in Unix milliseconds. If a command had to wait for an election, its timestamp is stale,
 	// and the engine sets it again from Clock. Optional.
 	Clock func() int64
-	// Pace is called before each log entry is formed (see group.Batcher.Pace). It should block while the journal is
-	// writing entries of other groups, so that more commands can join the entry. Optional.
+	// Pace is called before each log entry is formed (see group.Batcher.Pace). It should block while the journal (the
+	// on-disk log that groups share) is writing entries of other groups, so that more commands can join the entry.
+	// Optional.
 	Pace func()
 	// Reserve reserves journal space for an entry of about n bytes. It returns an error that wraps group.ErrNoSpace
 	// if the disk is full. Optional.
 	Reserve func(n int) error
-	// FirstCommand returns the command that a newly elected leader commits after its barrier and before it serves
-	// requests. The function must not modify or keep the state machine that it is given. Optional.
+	// FirstCommand returns the command that a newly elected leader commits after it has applied all earlier entries,
+	// and before it serves requests. The function must not modify or keep the state machine that it is given. Optional.
 	FirstCommand func(*stream.Machine, Start) *stream.Command
 	// LeaderChanged is called when the leader changes to a different node, which may be this one. It runs on Raft's
 	// goroutines and must not block. Optional.

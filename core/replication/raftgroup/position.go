@@ -79,10 +79,10 @@ func (e *Engine) Position() (p group.Position, leads bool) {
 // LogEnd returns this node's current term and the index of its last log entry. If the node has dropped a replica of
 // the group, and the position that it recorded then (the release position) is later, LogEnd returns that instead.
 //
-// Callers use the result to detect a disk rollback, which shows as a log that got shorter within one term. Raft itself
-// shortens a log only after the term has risen, when a new leader truncates it. So LogEnd reads the index first and the
-// term second. In the other order, it could pair the old term with the truncated index, which would look like a disk
-// rollback.
+// Callers use the result to detect a disk rollback (a disk restored from an old copy), which shows as a log that got
+// shorter within one term. Raft itself shortens a log only after the term has risen, when a new leader truncates it. So
+// LogEnd reads the index first and the term second. In the other order, it could pair the old term with the truncated
+// index, which would look like a disk rollback.
 func (e *Engine) LogEnd() End {
 	index := e.raft.LastIndex()
 	return End{e.raft.CurrentTerm(), index}.max(e.releasedEnd())
@@ -93,8 +93,8 @@ func (e *Engine) CurrentTerm() uint64 { return e.raft.CurrentTerm() }
 
 // Idle reports whether the leader's log ends at the commit index in p, so that no entry is in flight.
 //
-// An idle leader must send a commit notice. Followers normally learn the commit index from the request that carries the
-// next entry, but an idle leader has no next entry to send.
+// An idle leader must send its commit index in a separate message. Followers normally learn the commit index from the
+// request that carries the next entry, but an idle leader has no next entry to send.
 func (e *Engine) Idle(p group.Position) bool { return e.raft.LastIndex() == p.Commit }
 
 // Applied returns the applied index: the log index of the last entry with commands that this replica has applied.
@@ -228,7 +228,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	if err := e.confirm(ctx, p.Term, others, need); err != nil || e.Applied() >= p.ReadIndex {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, e.options.Timers.Lease) // an index repair may stall the state machine
+	ctx, cancel := context.WithTimeout(ctx, e.options.Timers.Lease) // machine.repair may stall the state machine
 	defer cancel()
 	return e.WaitApplied(ctx, p.ReadIndex)
 }

@@ -26,7 +26,7 @@ func (e End) max(o End) End {
 	return e
 }
 
-// releasedKey is the key of the release position in Raft's stable store, next to Raft's own keys.
+// releasedKey is the key of the release position (see Engine.Release) in Raft's stable store, next to Raft's own keys.
 const releasedKey = "Released"
 
 // Release durably records that the node is dropping this replica, by storing a release position. The position is the

@@ -20,8 +20,8 @@ import (
 	"ursula/core/stream"
 )
 
-// This file repairs a damaged stream index. Such damage loses stream entries, but no Raft log entry and no vote, so the
-// replica can stay a member of its group.
+// This file repairs a damaged stream index, the on-disk tables that hold the state of idle streams. Such damage loses
+// stream entries, but no Raft log entry and no vote, so the replica can stay a member of its group.
 //
 // Before the replica applies the next log entry, it makes one attempt to repair its state. If the attempt fails, the
 // replica skips ("drops") all committed log entries, until it succeeds in copying the state from a peer.
@@ -81,7 +81,8 @@ func (p *repairPause) limit(ctx context.Context) (context.Context, context.Cance
 const stateWait = 5 * time.Second
 
 // WriteState writes this replica's state to w, so that another member can repair its index from it. It first waits
-// until the replica has applied minIndex. The format is a portable snapshot followed by its CRC32C.
+// until the replica has applied minIndex. The format is a self-contained snapshot (stateSnapshot.WriteTo) followed by
+// its CRC32C.
 func (e *Engine) WriteState(ctx context.Context, minIndex uint64, w io.Writer) error {
 	waiting, cancel := context.WithTimeout(ctx, stateWait)
 	defer cancel()
@@ -215,8 +216,8 @@ func (m *machine) repairFrom(peers []string) (source string, err error) {
 	return "the object store", nil
 }
 
-// rebuildAttempts limits the attempts to rebuild the index. An attempt can fail because a concurrent spill changes the
-// index tables, or because a reader finds more damage meanwhile.
+// rebuildAttempts limits the attempts to rebuild the index. An attempt can fail because a concurrent
+// group.Replica.Spill changes the index tables, or because a reader finds more damage meanwhile.
 const rebuildAttempts = 3
 
 // rebuildIndex replaces the damaged index tables with new ones. It builds them from the stream entries of the group's

@@ -225,8 +225,8 @@ func (w *snapshotStore) holds(index, term uint64, newest []*raft.SnapshotMeta) b
 // as well as the leader's:
 //   - A snapshot that this node takes itself is written unchanged. stateSnapshot.Persist tells the sink that this is
 //     the case, by setting the field "own".
-//   - A snapshot from the leader is in the portable form. The sink decodes it as it arrives, and Close stores the
-//     decoded state in the local form.
+//   - A snapshot from the leader is self-contained. The sink decodes it as it arrives, and Close stores the
+//     decoded state in a form that refers to this node's stream index.
 type incomingSnapshot struct {
 	raft.SnapshotSink
 	last     raft.Log // the last entry that the snapshot covers
