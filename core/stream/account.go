@@ -9,7 +9,7 @@ import (
 // BucketUsage is a bucket's usage in one group, or the sum over all groups. The state machine counts usage as it
 // applies the log. So each acknowledged write counts exactly once, even after a crash or a change of leader.
 type BucketUsage struct {
-	Streams int64 // visible streams and pending forks
+	Streams int64 // visible streams, and forks that are still being created
 	Bytes   int64 // stored bytes, including those of deleted streams that forks still read
 	Overhead
 	// The following are totals since the bucket was created. For the built-in bucket, counting starts when the group
@@ -89,7 +89,8 @@ func (m *Machine) mutableAccount(name Name) *account {
 	return a
 }
 
-// countStream adds n to the number of visible streams in the bucket of s. Internal streams do not count.
+// countStream adds n to the number of visible streams in the bucket of s. Internal streams (see Name.isInternal) do not
+// count.
 func (m *Machine) countStream(s *state, n int64) {
 	if a := m.accountOf(s.name); !s.name.isInternal() {
 		a.streams += n

@@ -44,9 +44,9 @@ const Gates = "gate/"
 // BuiltInConfigured is the key of a metadata entry that acts as a flag. It says that the built-in bucket may have
 // settings.
 //
-// The flag usually saves a request. Creating a stream needs the bucket's settings, which are stored in group 0. The
-// flag is written to every group before the first setting is stored. So a group without the flag knows that there are
-// no settings, and need not ask group 0.
+// The flag usually saves a request. Creating a stream needs the bucket's settings, which are stored with the cluster's
+// metadata in group 0. The flag is written to every group before the first setting is stored. So a group without the
+// flag knows that there are no settings, and need not ask group 0.
 //
 // The entry is not a creation fence. Its key starts with Gates only because a split copies entries with that prefix to
 // the child group (see inEachGroup).

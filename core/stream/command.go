@@ -14,10 +14,10 @@ import (
 type Command struct {
 	Op  Op
 	Now int64 // Unix milliseconds, stamped by the leader
-	// Term is the Raft term of the command's log entry, or 0 if the engine has no terms. It is not encoded, because the
-	// engine sets it when it applies the entry.
+	// Term is the Raft term of the command's log entry, or 0 without Raft. It is not encoded, because the caller of
+	// Apply sets it.
 	Term  uint64
-	Index uint64 // log index of the entry; like Term, set by the engine and not encoded
+	Index uint64 // log index of the entry; like Term, set by the caller of Apply and not encoded
 	// Hashed holds the digest that the stream will have after this command, if HashAhead has computed it in advance.
 	// Otherwise it is nil. It is not encoded.
 	Hashed *Hashed
@@ -68,7 +68,7 @@ type Command struct {
 	SkipGrace      bool   // OpExpire: no grace period. Otherwise the proposer sets Grace to the configured one
 
 	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
-	Outbox   uint64   // OpSettle: the outbox entry to remove, now that its reference is released
+	Outbox   uint64   // OpSettle: key in Machine.outbox of a fork's reference that its source has now dropped
 	Flush    *Flush   // OpFlush
 	Objects  []uint64 // OpSweep and OpReturn
 	Metadata *MetadataBatch
@@ -78,9 +78,9 @@ type Command struct {
 	Group    uint32   // the child group; for OpReturn, the group that releases the objects
 	AllSlots bool     // OpSplit: all slots move to the new group, instead of half
 
-	// The following are the fields of OpBucket, which changes a bucket's creation fence. If the command opens the fence
-	// so that a stream can be created, Name is set to that stream's name. The name only routes the command to the
-	// stream's group.
+	// The following are the fields of OpBucket, which changes a bucket's creation fence (see Gate). If the command
+	// opens the fence so that a stream can be created, Name is set to that stream's name. The name only routes the
+	// command to the stream's group.
 	Gate        Gate
 	Bucket      string
 	BucketEpoch uint64
@@ -97,7 +97,7 @@ func (c *Command) Level() uint64 {
 		fields = 2
 	case c.Ends != nil, c.Match != nil, c.Before != nil, len(c.Attributes) > 0, c.Snapshot != nil, c.First != Mark{}:
 		fields = 1
-	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // feature version 0 has no other buckets, and checks no creation fence
+	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // version 0 has no other buckets, and checks no Gate
 		fields = 1
 	}
 	return max(fields, c.Op.properties().level)

@@ -70,8 +70,8 @@ func AttributesTag(incarnation uint64, attributes string) string {
 // Version returns the Version that the stream had right after the command that produced r. The command must be a
 // create, an append, a change of attributes, or one whose Condition failed. For these, r.Next is the stream's tail.
 //
-// ok is false if r does not tell the stream's incarnation, because r.Info is nil and r.Next is a legacy offset. Only a
-// leader of release 0.2 produces such a result.
+// ok is false if r does not tell the stream's incarnation, because r.Info is nil and r.Next has the offset format of
+// release 0.1. Only a leader of release 0.2 produces such a result.
 func (r *Result) Version() (v Version, ok bool) {
 	v = Version{r.Next.Incarnation, r.Next.Position, r.Closed}
 	if r.Info != nil {

@@ -149,8 +149,8 @@ func (s *state) requested() Offset {
 	return s.fork.Requested
 }
 
-// store appends the command's data to the stream's hot bytes, and advances the tail. It returns the data as it is held
-// in the stream's ring.
+// store appends the command's data to the stream's in-memory buffer, s.hot, and advances the tail. It returns the
+// buffer's copy of the data.
 func (m *Machine) store(s *state, c *Command) []byte {
 	m.extendCountAndDigest(s, c)
 	return m.keepData(s, c.Data, c.Ends)

@@ -13,7 +13,7 @@ type Cut struct {
 	// checkpoint (see Base).
 	Full bool
 
-	// Pending is true if the state has pending forks.
+	// Pending is true if some forks are still being created.
 	Pending bool
 
 	snapshot  *Snapshot
@@ -63,7 +63,7 @@ func (b Base) differs(changedAt, flushedAt uint64, unflushed bool) bool {
 }
 
 // At sets the log index of the last command that the machine's state includes. Call it after reading a portable Raft
-// snapshot, which stores no log indexes. At does nothing if the machine already has a log index.
+// snapshot (see Snapshot.WriteTo), which stores no log indexes. At does nothing if the machine already has a log index.
 //
 // A machine that was read from a portable snapshot does not know at which log index each stream last changed. So if the
 // previous checkpoint is older than the given index, the machine cannot tell which streams have changed since, and the
@@ -141,7 +141,7 @@ func (c *Cut) Newest() uint64 { return c.snapshot.counters[0] }
 func (c *Cut) Garbage() []uint64 { return c.snapshot.garbage }
 
 // Claim returns the slots that the group owns, if the group has been the parent or the child of a split. Otherwise it
-// returns nil, and the group still has its initial slots. (The name is unrelated to a leader's claim of a root.)
+// returns nil, and the group still has its initial slots.
 func (c *Cut) Claim() *slot.Share {
 	if c.snapshot.slots == nil {
 		return nil
@@ -163,8 +163,9 @@ func (c *Cut) Refers(id uint64) bool {
 	return ok
 }
 
-// State returns the group's counters, such as its highest incarnation, and its outbox. A checkpoint needs these in
-// addition to the streams, cold objects and metadata entries. The result uses the item encoding of a Raft snapshot.
+// State returns the group's counters, such as its highest incarnation, and the fork references that it must still
+// release (Machine.outbox). A checkpoint needs these in addition to the streams, cold objects and metadata entries. The
+// result uses the item encoding of a Raft snapshot.
 func (c *Cut) State() []byte {
 	return items(func(e *itemWriter) {
 		c.snapshot.writeCounters(e)

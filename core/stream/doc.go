@@ -10,7 +10,7 @@
 //   - a stream's own bytes are [Info.Base, Info.Tail); a fork reads earlier bytes
 //     from its source, or from a private copy if the source is in another bucket;
 //   - a stream's flushed ranges are adjacent and in order; the next flush starts
-//     at the end of the last one, and the ring holds all bytes from there to the tail;
+//     at the end of the last one, and all bytes from there to the tail are in memory;
 //   - a byte below the tail never changes, and the tail never goes back;
 //   - data, producer state, Stream-Seq and closure of one append change in one
 //     Apply or not at all;

@@ -1,6 +1,6 @@
 package stream
 
-// Entry is a stream entry that was read from a checkpoint. It has no hot bytes: the stream's data is in cold objects.
+// Entry is a stream entry that was read from a checkpoint. The stream's data is all in cold objects, not in memory.
 // Its methods may be called concurrently.
 type Entry struct{ state *state }
 
@@ -15,7 +15,8 @@ func DecodeEntry(entry []byte) (Entry, error) {
 }
 
 // Stat describes the stream as clients see it at the time now. It returns ErrGone if the stream is soft-deleted, or has
-// expired but still has forks. For any other expired stream, and for a pending fork, the error matches ErrNotFound.
+// expired but still has forks. For any other expired stream, and for a fork that is still being created, the error
+// matches ErrNotFound.
 func (e Entry) Stat(now int64) (Info, error) {
 	if err := e.state.readable(now); err != nil {
 		return Info{}, err
@@ -70,8 +71,8 @@ func (s *Snapshot) EachRetained(visit func(Name, Retention)) {
 	})
 }
 
-// Lent counts this group's cold objects that the children of its splits still claim (shared object references). An
-// object counts once for each child that claims it.
+// Lent counts this group's cold objects that groups split off from it still reference. An object counts once for each
+// such group.
 func (s *Snapshot) Lent() (n int) {
 	for _, l := range s.shared {
 		n += len(l.objects)

@@ -23,7 +23,7 @@ type Fetch struct {
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
-// those of its internal streams. It returns nil if they are all cached.
+// those of its internal streams (see companions). It returns nil if they are all cached.
 func (m *Machine) Fetch(name Name) *Fetch { return m.fetch(nil, name) }
 
 // FetchEntry is like Machine.Fetch, but for all streams that the commands of a log entry need.
@@ -146,7 +146,7 @@ func (m *Machine) Admit(f *Fetch) bool {
 // their expiry times, and scanned holds the key ranges that it has already searched.
 //
 // These ranges need no second search, because their streams were loaded into the cache, where Machine.Due tracks their
-// deadlines. A spill may drop those streams from the cache again, so the search starts over after each spill.
+// deadlines. Machine.EndSpill may drop those streams from the cache again, so it makes the search start over.
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan

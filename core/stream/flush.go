@@ -9,7 +9,7 @@ import (
 // flush applies OpFlush: it records that ranges of streams are stored in a cold object. It accepts a range only if the
 // range's stream still exists, and one of these holds:
 //   - The range starts where the stream's flushed bytes end.
-//   - The range exactly replaces earlier flushed ranges, as after a compaction.
+//   - The range exactly replaces earlier flushed ranges, as after a compaction, which copies them to a new object.
 //
 // A rejected range remains as unused space in the object. An object without any accepted range becomes garbage
 // immediately.

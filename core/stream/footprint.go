@@ -26,8 +26,8 @@ func ExcessLimit(entries int) int64 { return max(int64(entries)*excessPerEntry, 
 
 // Excess is the total memory, in bytes, that large stream entries take beyond ordinaryBytes each.
 type Excess struct {
-	Idle   int64 // of idle streams; a spill frees it
-	Pinned int64 // of streams with unflushed bytes, and of pending forks
+	Idle   int64 // of idle streams; freed when their entries move to the on-disk index (see Spill)
+	Pinned int64 // of streams with unflushed bytes, and of forks being created; these must stay cached
 }
 
 // Excess returns the memory that large stream entries in the cache take beyond the ordinary size.
@@ -44,7 +44,7 @@ func (e *Excess) add(s *state, sign int64) {
 	}
 }
 
-// footprint estimates the memory of a stream entry in bytes, without its hot bytes. It takes constant time.
+// footprint estimates the memory of a stream entry in bytes, without the stream's data. It takes constant time.
 func (s *state) footprint() int {
 	n := slotBytes + int(unsafe.Sizeof(*s)) + len(s.name) + len(s.cold)*int(unsafe.Sizeof(coldRange{}))
 	if s.media != nil {

@@ -19,8 +19,8 @@ import (
 // between two steps leaves unfinished work, but never a reference that no fork owns. If the source refuses, OpAbandon
 // removes the pending fork. A fork of a stream in another bucket is activated by OpDetach instead (forkcopy.go).
 //
-// Removing a fork puts its reference into the outbox of the fork's group. OpRelease then drops the reference in the
-// source's group, and OpSettle clears the outbox entry.
+// Removing a fork puts its reference into the outbox, its group's list of references to release. OpRelease then drops
+// the reference in the source's group, and OpSettle clears the outbox entry.
 
 // retain applies OpRetain: it records a fork's reference, c.Ref, in the source stream. If the source already has that
 // reference, the command succeeds even if the source was deleted or trimmed since. This is needed because two nodes may

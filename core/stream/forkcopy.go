@@ -146,7 +146,7 @@ func (m *Machine) detachFork(c *Command, events []Event) (Result, []Event) {
 }
 
 // adoptCopy makes the fork s read its inherited bytes from dst, its private copy of them. The copy must be complete.
-// The fork's reference to its former source goes into the outbox, to be released.
+// The fork's reference to its former source is queued in m.outbox, for a later OpRelease.
 func (m *Machine) adoptCopy(s, dst *state) {
 	m.queueRelease(s.fork)
 	f := *s.fork
@@ -186,8 +186,8 @@ func (m *Machine) trimCopy(s *state) {
 }
 
 // leaveSource frees the inherited bytes of a fork that is being removed. It removes the fork's private copy of those
-// bytes, if any. If the fork still refers to its original source, leaveSource puts that reference into the outbox, to
-// be released.
+// bytes, if any. If the fork still refers to its original source, leaveSource queues that reference in m.outbox, for a
+// later OpRelease.
 func (m *Machine) leaveSource(s *state) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		m.pinCopy(s, dst)

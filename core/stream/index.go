@@ -17,8 +17,8 @@ import (
 // tables. A Raft snapshot can therefore share the tables without copying them, and so can the parent and the child of a
 // split.
 //
-// Each replica has its own index, and decides for itself when to spill. That is safe because a command has the same
-// result whether a stream's entry is in the index or in memory.
+// Each replica has its own index, and decides for itself when to move entries there from memory (to "spill"). That is
+// safe because a command has the same result whether a stream's entry is in the index or in memory.
 
 // ErrIndex says that a table of the index is damaged or cannot be read.
 var ErrIndex = errors.New("the stream index cannot be read")
@@ -81,7 +81,7 @@ type Cursor interface {
 // time, and then the stream's name. The time is 0 for keyFragmented and keyRetained. The value is the byte 1 if the
 // stream has the property. An empty value is a tombstone, which cancels the same key in older tables.
 const (
-	keyDeadline   = 'd' // streams that expire, by expiry time; once expired, by the end of the uncapped grace period
+	keyDeadline   = 'd' // streams that expire, by expiry time; once expired, by latest removal time (see state.grace)
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
 	keyExpired    = 'l' // expired streams, by the time at which they were found expired
 	keyEntry      = 'n'

@@ -3,10 +3,10 @@ package stream
 import "strings"
 
 // local holds a replica's totals, work queues and caches. It is not replicated, and may differ between replicas. It is
-// recomputed from the replicated state when a machine is loaded. Raft snapshots do not contain it, except that a local
-// snapshot stores a few totals (see totals).
+// recomputed from the replicated state when a machine is loaded. Raft snapshots do not contain it, except that
+// Snapshot.WriteLocal stores a few totals (see totals).
 type local struct {
-	memory      int64 // memory allocated for hot bytes
+	memory      int64 // memory allocated for stream data
 	unflushed   int64 // bytes that are not yet in a cold object
 	dirty       lazyQueue[dirtyStream]
 	cached      lazyQueue[cachedRange]
@@ -18,7 +18,7 @@ type local struct {
 	media       mediaTypes
 	lastTicket  uint64
 	scanned     scanned
-	unspilled   int  // number of entries that spillBatch's last spill left in the cache
+	unspilled   int  // number of entries left in the cache when spillBatch last moved idle ones to disk
 	dropFlushed bool // evict bytes from memory as soon as they are flushed
 	hasher      *hasher
 }

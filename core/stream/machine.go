@@ -19,8 +19,8 @@ type Machine struct {
 	child      *Child       // initial state of the latest split's child; kept until the child has stored it on disk
 
 	streams    streamSet
-	pending    sortedMap[Name, struct{}] // names of the pending forks
-	lastStream uint64                    // the newest incarnation
+	pending    sortedMap[Name, struct{}] // names of the pending forks: those still being created
+	lastStream uint64                    // the newest incarnation (stream ID)
 	removed    int64                     // latest creation time of a removed stream (see retireIdentity); 0 below IdentityLevel
 
 	outbox     sortedMap[uint64, *Fork] // references of removed forks, to be released in their sources' groups

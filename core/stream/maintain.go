@@ -10,8 +10,8 @@ import "container/heap"
 const dueAgain = 1000
 
 // Due returns up to limit streams for which the leader should propose an OpExpire at time now. A stream needs one when
-// it expires, and when its grace period ends. It also needs one if the clock was set back after it expired, because
-// that may undo the expiry.
+// it expires, and when its grace period (the delay before its removal) ends. It also needs one if the clock was set
+// back after it expired, because that may undo the expiry.
 //
 // grace is the upper limit on a stream's grace period, in milliseconds. next is the time at which to call Due again,
 // because another stream may be due then. next is 0 if no stream has a deadline.
@@ -39,9 +39,9 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 	return due, next
 }
 
-// KeepFlushed sets what happens to hot bytes once they are flushed. If keep is true, which is the default, they stay in
-// memory until Evict drops them. If keep is false, they are dropped at once. Pass false before replaying a log: Evict
-// does not run during replay, and the log may be much larger than the memory.
+// KeepFlushed sets what happens to hot (in-memory) bytes once they are flushed. If keep is true, which is the default,
+// they stay in memory until Evict drops them. If keep is false, they are dropped at once. Pass false before replaying a
+// log: Evict does not run during replay, and the log may be much larger than the memory.
 func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
 // Evict frees about target bytes of memory, and returns the number of bytes freed. It works in two steps:

@@ -26,8 +26,9 @@ func HomeOf(key string) string {
 	return ""
 }
 
-// inEachGroup reports whether the key is one for which every group keeps an entry of its own: a backup note or a
-// creation fence. A split copies such entries to the child, and also leaves them in the parent.
+// inEachGroup reports whether the key is one for which every group keeps an entry of its own: the record of a named
+// backup (cold.BackupNote), or whether it may create streams in a bucket (Gate). A split copies such entries to the
+// child, and also leaves them in the parent.
 func inEachGroup(key string) bool {
 	return strings.HasPrefix(key, "backup/") || strings.HasPrefix(key, Gates)
 }

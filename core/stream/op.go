@@ -15,7 +15,7 @@ const (
 	OpRelease  Op = 7  // a fork releases its reference to its source
 	OpActivate Op = 8  // make a pending fork visible, after its source has granted the reference
 	OpAbandon  Op = 9  // remove a pending fork whose source has refused the reference
-	OpSettle   Op = 10 // remove a fork's reference from the outbox, after OpRelease has dropped it
+	OpSettle   Op = 10 // remove a fork's reference from Machine.outbox, after OpRelease has dropped it
 	OpFlush    Op = 11 // record that ranges of streams are stored in a cold object
 	OpSweep    Op = 12 // record that unreferenced cold objects were deleted
 	OpMetadata Op = 13 // compare-and-set of the group's metadata entries
@@ -28,8 +28,8 @@ const (
 	OpPublish     Op = 18 // replace a stream's snapshot
 	OpTrim        Op = 19 // make the bytes before a position unreadable
 	OpAttributes  Op = 20 // replace a stream's attributes
-	OpTransaction Op = 21 // append atomically to several streams with the same affinity key
-	OpBucket      Op = 22 // open or close the group's creation fence for a bucket
+	OpTransaction Op = 21 // append atomically to several streams with the same Name.Affinity
+	OpBucket      Op = 22 // allow or forbid creating a bucket's streams in this group
 	OpDate        Op = 23 // record a stream's tail at the time of the command, for retention by age
 
 	OpCopy   Op = 24 // append to a fork's private copy of the bytes that it inherits from another bucket
@@ -95,7 +95,7 @@ type (
 )
 
 const (
-	byClient proposerRule = iota + 1 // clients request the operation; edges may propose it as well as nodes
+	byClient proposerRule = iota + 1 // clients request the operation; edge servers may propose it as well as nodes
 	byNode                           // only nodes may propose it
 )
 
@@ -104,7 +104,7 @@ const (
 	// they could use up the remaining space. That includes OpTouch, which clients cause by reading.
 	reservesDisk diskRule = iota + 1
 	// Operations of the class skipsDiskCheck are accepted while the disk is full. They may use the space that the
-	// journal keeps in reserve for that case. Each of them does one of the following:
+	// write-ahead log keeps in reserve for that case. Each of them does one of the following:
 	//   - It frees space, like OpDelete.
 	//   - It prepares for a later operation that frees space (OpDate, OpBucket, OpUpgrade).
 	//   - It completes work that was accepted earlier, such as the creation of a fork.

@@ -6,7 +6,8 @@ import (
 )
 
 // pin keeps one incarnation of a stream readable for responses in progress. They can finish reading the stream's hot
-// bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never replicated.
+// (in-memory) bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never
+// replicated.
 //
 // If a split moves a pinned stream, the split also pins the stream once in the child group's machine, so that the
 // responses can finish there. The responses call Unpin only on the parent's machine, so they never release this extra

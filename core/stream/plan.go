@@ -15,7 +15,7 @@ type Span struct {
 	To   uint64
 
 	Hot       [][]byte      // shares the stream's memory; never changes
-	Blocks    []*ring.Block // the large allocations among those of Hot; nil in a plan from another node
+	Blocks    []*ring.Block // the large allocations that Hot points into; nil in a plan from another node
 	Cold      *Cold
 	Inherited *Fork // read [From, To) of Inherited.Source, incarnation SourceID
 }

@@ -5,7 +5,7 @@ type verdict int
 const (
 	fresh     verdict = iota // a new append; it is valid unless check also returns an error
 	duplicate                // was appended before
-	stale                    // belongs to an epoch that was fenced off
+	stale                    // has an older epoch than the producer's current one
 )
 
 // producer is the state of one idempotent producer in a stream.

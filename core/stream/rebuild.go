@@ -75,7 +75,7 @@ func EmptyGroup(group, parent uint32) *Machine {
 // Settle sets the slots of a group that is being restored. share is the set of slots that the group owns. given lists
 // the slots that the group's splits have moved to other groups. Settle also drops from the state:
 //   - the streams and metadata entries whose slots are not in share;
-//   - the list of garbage cold objects;
+//   - the list of cold objects that await deletion;
 //   - the initial state of a child group, if a split was unfinished;
 //   - the references of child groups to this group's cold objects, which Reconcile rebuilds later.
 func (m *Machine) Settle(share slot.Share, given []MovedSlots) {

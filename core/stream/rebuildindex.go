@@ -86,8 +86,8 @@ func (l *layers) intact() *layers {
 // UseRebuiltIndex replaces the machine's damaged index by r, and reports whether it did. It refuses if the machine no
 // longer has the tables from which r was rebuilt, or if the damage has already aborted a command.
 //
-// r must have been rebuilt from a Snapshot of this machine. The machine must not have applied a command or spilled
-// since that Snapshot was taken.
+// r must have been rebuilt from a Snapshot of this machine. The machine must not have applied a command or written to
+// its index (see Spill) since that Snapshot was taken.
 func (m *Machine) UseRebuiltIndex(r *RebuiltIndex) bool {
 	defer r.refs.release()
 	if !slices.Equal(m.streams.disk.all(), r.from.stack) || m.streams.broken != nil {

@@ -12,9 +12,9 @@ type Lost struct {
 }
 
 // Reconcile makes groups consistent with each other after they were rebuilt from checkpoints of different times. It
-// drops pending forks, and forks whose source is missing. It rebuilds the references of forks to their sources, and
-// those of child groups to shared cold objects. The groups slice is indexed by group number, and groupOf returns the
-// group of a stream.
+// drops forks that were still being created (pending), and forks whose source is missing. It rebuilds the references of
+// forks to their sources, and those of child groups to shared cold objects. The groups slice is indexed by group
+// number, and groupOf returns the group of a stream.
 //
 // Reconcile also renews every sliding TTL, as if the stream had been used at time now. So the time during which the
 // cluster was down does not count against the TTL.
@@ -99,7 +99,7 @@ func (r *reconciliation) addReferences() {
 			}
 			return true
 		})
-		// Copy a read error from frozen to m. A spill may have replaced the damaged table in m, so m might never notice.
+		// Copy a read error from frozen to m. spillBatch may have replaced m's damaged index table, hiding the error.
 		m.streams.broken = cmp.Or(m.streams.broken, frozen.Err())
 		frozen.Release()
 	}
@@ -145,9 +145,9 @@ func (r *reconciliation) release(f *Fork) (*Machine, *state) {
 
 func (s *state) isFork() bool { return s.fork != nil }
 
-// drop removes a stream while Reconcile runs, and then empties the outbox. Removing a fork puts the fork's reference to
-// its source into the outbox. That reference need not be released here, because Reconcile rebuilds all references from
-// the remaining forks.
+// drop removes a stream while Reconcile runs, and then empties m.outbox. Removing a fork queues its reference to its
+// source there, for a later OpRelease. That reference need not be released here, because Reconcile rebuilds all
+// references from the remaining forks.
 func (m *Machine) drop(s *state) {
 	m.remove(s)
 	tree(&m.outbox).Clear()

@@ -107,8 +107,7 @@ func (s *state) countHot(from, to uint64) (n uint64) {
 	return n
 }
 
-// Mark is a position in a stream, together with the number of records that end at or before that position. It is
-// unrelated to the marks of subscriptions.
+// Mark is a position in a stream, together with the number of records that end at or before that position.
 type Mark struct{ Position, Records uint64 }
 
 // flushedMark returns the position and the record count at the end of the flushed bytes.

@@ -28,8 +28,7 @@ type Remains struct {
 }
 
 // Gap is a range of keys in which a damaged index table may have lost rows. It covers the keys strictly between After
-// and Before. If After or Before is nil, the range is open at that end. (It is unrelated to the gaps of the change
-// feed.)
+// and Before. If After or Before is nil, the range is open at that end.
 type Gap struct{ After, Before []byte }
 
 // mayLack reports whether the damaged table may have lost a row with the given key. r may be nil.

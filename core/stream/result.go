@@ -20,8 +20,8 @@ type Result struct {
 	Pending   *Fork    // OpCreate: the fork is pending, and the caller must complete it (see fork.go)
 }
 
-// Event is a change of a stream that live readers must see. Data points into the stream's hot bytes, and must not be
-// modified. These bytes never change.
+// Event is a change of a stream that live readers must see. Data points into the stream's in-memory buffer, and must
+// not be modified. These bytes never change.
 type Event struct {
 	Name   Name
 	ID     uint64 // the incarnation in the offsets of these bytes; see Info.Present
@@ -56,7 +56,7 @@ type Info struct {
 	Attributes  string         `json:",omitempty"` // set only by Stat
 	Touched     int64          `json:",omitempty"` // last write or TTL renewal, in Unix milliseconds; set only in listings and by a node's Head method
 	Dates       []Dated        `json:"-"`          // earlier tails, with their times; read-only; set only in listings of a local replica
-	Age         int64          `json:"-"`          // seconds since this Info was known to be current; always 0 from a node
+	Age         int64          `json:"-"`          // edge servers only: seconds since this Info was known to be current
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 }

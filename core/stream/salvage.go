@@ -19,9 +19,9 @@ import (
 //   - An OpCreate for a name without any entry is assumed to have created a new stream.
 //   - An OpDelete without a condition or an identity is applied.
 //
-// The second problem is incarnations. They come from a counter, so the replay must advance that counter as the original
-// commands did. But it is unknown whether a skipped command, or an OpCreate as above, originally allocated an
-// incarnation. Salvage guesses that it did. A wrong guess can only make the counter too high. So a replayed stream
+// The second problem is incarnations (stream IDs). They come from a counter, so the replay must advance that counter as
+// the original commands did. But it is unknown whether a skipped command, or an OpCreate as above, originally allocated
+// an incarnation. Salvage guesses that it did. A wrong guess can only make the counter too high. So a replayed stream
 // never gets a lower incarnation than it had, nor the incarnation of an earlier stream of the same name.
 //
 // Later commands can confirm the guesses, because some commands contain the original incarnation of their stream. If
@@ -44,7 +44,7 @@ type Salvage struct {
 	assumed map[Name]uint64 // the incarnation of each stream whose OpCreate is only guessed to have created it
 	created map[Name]uint64 // the incarnation of each stream that was created while a guess was unconfirmed
 	refused map[Name]bool   // streams in created that refused a command naming a lower incarnation than their own
-	shut    bool            // a creation fence was closed: its bucket looked empty, but may have had lost streams
+	shut    bool            // a bucket was closed to new streams: it looked empty, but may have had lost ones
 
 	confirmed uint64 // incarnations up to this one are known to match the original ones
 	doubted   uint64 // the value of the incarnation counter after the latest guess

@@ -105,8 +105,8 @@ const (
 // Err returns an error that wraps ErrIndex if the index is damaged. Streams may then seem to be missing.
 func (s *Snapshot) Err() error { return s.streams.err() }
 
-// WriteTo writes the snapshot in its portable form (docs/internals/formats/snapshot.md). It adds no checksum: the code
-// that stores the snapshot must detect damage.
+// WriteTo writes the snapshot in its portable form, which other nodes can read (docs/internals/formats/snapshot.md). It
+// adds no checksum: the code that stores the snapshot must detect damage.
 func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, false) }
 
 func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
@@ -212,7 +212,7 @@ func ReadSnapshot(r io.Reader) (*Machine, error) { return (*Index)(nil).ReadSnap
 
 // ReadSnapshot reads a machine from a Raft snapshot. The machine stores its idle streams in x, which may be nil.
 //
-// If the snapshot is portable and large, ReadSnapshot spills idle streams to x while it reads.
+// If the snapshot is portable and large, ReadSnapshot moves idle streams to x while it reads.
 //
 // If the snapshot is local (see WriteLocal), it refers to index tables, and x must be the Index that holds them. Damage
 // to one of these tables is reported by the Err method of the new machine.
@@ -282,7 +282,7 @@ type restorer struct {
 	last  *state // the last stream read, whose unflushed bytes may follow as itemHot
 }
 
-// read decodes one item of the snapshot into the machine. Before it adds a stream, it may spill the streams read so far
+// read decodes one item of the snapshot into the machine. Before it adds a stream, it may move the streams read so far
 // to the index, so that a large snapshot does not fill the memory.
 func (in *restorer) read(kind byte, body []byte) error {
 	if t := &in.m.streams; kind == itemStream {

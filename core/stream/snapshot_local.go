@@ -8,9 +8,9 @@ import (
 )
 
 // A local snapshot stays on the disk of the replica that takes it. It contains the stream entries that changed since
-// they were spilled, and refers to the index tables for the others. It also stores totals over all streams, such as
-// each bucket's usage, so that loading it needs no scan of the streams. The time to write or read it is therefore
-// proportional to the number of active streams. Other nodes get the portable form, from WriteTo.
+// they were written to the on-disk index, and refers to the index tables for the others. It also stores totals over all
+// streams, such as each bucket's usage, so that loading it needs no scan of the streams. The time to write or read it
+// is therefore proportional to the number of active streams. Other nodes get the portable form, from WriteTo.
 
 // WriteLocal writes a local snapshot. The index tables that Snapshot.Tables returns must be kept for as long as the
 // output may be read.
@@ -100,7 +100,7 @@ func (l *layers) append(dst []byte) []byte {
 	return dst
 }
 
-// writeCached writes the cached stream entries that are new or have changed since they were spilled to the index.
+// writeCached writes the cached stream entries that are new or have changed since they were written to the index.
 func (s *Snapshot) writeCached(e *itemWriter) {
 	tree(&s.streams.cache).Scan(func(name Name, st *state) bool {
 		if st.generation == 0 {

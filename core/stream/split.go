@@ -24,7 +24,8 @@ import (
 // Between the two commands, the child's initial state is part of the parent's replicated state. A replica that was
 // offline gets it from the parent's snapshot or log.
 //
-// The outbox and the garbage list stay in the parent, because they belong to no slot.
+// The fork references to release (Machine.outbox) and the cold objects to delete (Machine.garbage) stay in the parent,
+// because they belong to no slot.
 
 // Errors of OpSplit.
 var (
@@ -172,9 +173,9 @@ func (m *Machine) divided() bool { return m.parent != m.Group() || len(m.movedSl
 // slots.
 func (m *Machine) Share() slot.Share { return m.share }
 
-// Claim returns the group's slots in the form in which the manifest records them. The result is nil if the group was
-// never the parent or the child of a split. A reader of the manifest then assumes that the group has its initial slots.
-// (This method is unrelated to claiming a root.)
+// Claim returns the group's slots in the form in which a checkpoint records them. The result is nil if the group was
+// never the parent or the child of a split. A reader of the checkpoint then assumes that the group has its initial
+// slots.
 func (m *Machine) Claim() *slot.Share {
 	if !m.divided() {
 		return nil

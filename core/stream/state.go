@@ -43,7 +43,7 @@ type state struct {
 	extra   *extraFields // nil for most streams
 
 	// The remaining fields are never replicated.
-	changed    uint64 // log index of the last change; a flush does not count, unless it is a compaction
+	changed    uint64 // log index of the last change; a flush counts only if it relocates already flushed bytes
 	flushStamp uint64 // log index of the last flush
 	ticket     uint64 // identifies the stream's item in local.dirty, the queue of streams to flush; 0: not queued
 }

@@ -91,9 +91,9 @@ func (s *state) appendLists(dst []byte) []byte {
 // appendRefs encodes the list of references that forks hold to the stream. If the stream stores an identity, appendRefs
 // also encodes the identity, as the first element of that list.
 //
-// The identity is unrelated to forks, and is in this list only for compatibility. Edges and Lambda functions up to
-// release 0.3 also decode stream entries, and would refuse an entry with a new field. They ignore the elements of this
-// list, so an extra element does no harm.
+// The identity is unrelated to forks, and is in this list only for compatibility. Edge servers and Lambda functions up
+// to release 0.3 also decode the stream entries of checkpoints, and would refuse an entry with a new field. They ignore
+// the elements of this list, so an extra element does no harm.
 func (s *state) appendRefs(dst []byte) []byte {
 	if identity := s.storedIdentity(); identity != "" {
 		dst = appendBytes(binary.AppendUvarint(dst, uint64(len(s.refs())+1)), identity)

@@ -22,7 +22,7 @@ type streamSet struct {
 	index *Index
 
 	count int    // of streams
-	sum   uint64 // sum of the checksums of the streams that have not changed since they were spilled
+	sum   uint64 // sum of the checksums of the streams that have not changed since they were written to the index
 
 	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
 	// a change. Stamps let a checkpoint find the streams that have changed since the previous one. If the previous
@@ -118,8 +118,8 @@ func (t *streamSet) insert(s *state) {
 
 // replace makes next the current state of a stream, in place of old.
 //
-// It also maintains t.sum, the sum of the checksums of the streams that are unchanged since they were spilled. If old
-// belongs to that sum, which generation 0 indicates, replace subtracts the checksum of old.
+// It also maintains t.sum, the sum of the checksums of the streams that are unchanged since they were written to the
+// index. If old belongs to that sum, which generation 0 indicates, replace subtracts the checksum of old.
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
@@ -127,8 +127,9 @@ func (t *streamSet) replace(old, next *state) {
 	t.set(next)
 }
 
-// maxTombstones limits the tombstones in the cache if the streamSet has no Index. Such a set never spills, so
-// tombstones would pile up. It therefore drops all of them once they outnumber the streams by more than maxTombstones.
+// maxTombstones limits the tombstones in the cache if the streamSet has no Index. Such a set never moves entries to
+// disk, so tombstones would pile up. It therefore drops all of them once they outnumber the streams by more than
+// maxTombstones.
 const maxTombstones = 1024
 
 // remove replaces a stream by a tombstone. generation is the machine's copy-on-write generation, and stamp is the log

@@ -8,8 +8,9 @@ import (
 	"ursula/core/stream/ring"
 )
 
-// A transaction atomically appends to several streams with the same affinity key. Each of its Appends is a Command that
-// appends, closes, or does both. Their payloads are concatenated in the transaction's Data.
+// A transaction atomically appends to several streams with the same affinity key (see Name.Affinity), which are always
+// in one group. Each of its Appends is a Command that appends, closes, or does both. Their payloads are concatenated in
+// the transaction's Data.
 
 // transact applies OpTransaction. It first tries the appends on copies of the streams, so that none of them takes
 // effect if one is refused.
@@ -62,7 +63,7 @@ func (c *Command) appendAt(i int) *Command {
 }
 
 // trial returns a temporary machine on which the transaction c can be tried without affecting m. That machine has a
-// copy of the state of each stream in c. The copies have no hot bytes.
+// copy of the state of each stream in c. The copies omit the streams' data.
 func (m *Machine) trial(c *Command) *Machine {
 	t := NewMachine(m.Group())
 	t.level = m.level

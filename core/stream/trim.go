@@ -4,7 +4,7 @@ import "slices"
 
 // trim applies OpTrim: clients can no longer read the bytes before c.Position. How far a trim may go depends on who
 // requested it:
-//   - A client may trim only up to the position of the stream snapshot. Without a snapshot, it cannot trim.
+//   - A client may trim only up to the position of the stream snapshot (see Published). Without one, it cannot trim.
 //   - The server trims automatically to enforce a bucket's retention settings, and needs no snapshot for that. If the
 //     stream has a snapshot, such a trim stops at the snapshot's position.
 func (m *Machine) trim(c *Command) Result {
@@ -79,9 +79,9 @@ func (m *Machine) discardTrimmed(s *state) {
 	m.local.trimmed(m, s, unflushed-s.unflushed(), cached-s.cachedRanges())
 }
 
-// trimmed updates l.unflushed and the queues l.cached and l.dirty after a trim of s. The last two arguments say what
-// the trim has dropped from memory: the number of unflushed bytes, and the number of flushed ranges whose bytes were
-// still cached.
+// trimmed updates l.unflushed and the eviction and flush queues (l.cached, l.dirty) after a trim of s. The last two
+// arguments say what the trim has dropped from memory: the number of unflushed bytes, and the number of flushed ranges
+// whose bytes were still cached.
 func (l *local) trimmed(m *Machine, s *state, unflushed int64, cached int) {
 	l.unflushed -= unflushed
 	l.cached.died(cached, m.isCached)

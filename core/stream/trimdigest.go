@@ -18,8 +18,8 @@ import (
 const DigestRestartLevel = 3
 
 // clear returns the stream bytes that the digest holds in clear text: the last partial block, which SHA-256 buffers.
-// The result is in stored form. The digest hashes JSON messages without the comma after each, so clear puts these
-// commas back.
+// The result is in stored form (see FrameJSON). The digest hashes JSON messages without the comma after each, so clear
+// puts these commas back.
 func (d *Digest) clear(json bool) []byte {
 	hashed := d.state[sha256.Size:][:d.length()%sha256.BlockSize]
 	if json {

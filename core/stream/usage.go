@@ -7,9 +7,9 @@ import (
 
 // Usage is the amount of data in a group.
 type Usage struct {
-	Streams   int   // including soft-deleted streams and pending forks
+	Streams   int   // including soft-deleted streams and pending forks (those still being created)
 	Expired   int   // expired streams in their grace period; not included in Streams
-	Memory    int64 // memory allocated for hot bytes
+	Memory    int64 // memory allocated for stream data
 	Unflushed int64 // bytes that are not yet in a cold object
 	Objects   int
 	ColdBytes int64 // bytes of the objects that the state refers to
@@ -41,7 +41,7 @@ func (m *Machine) Expired() int { return m.local.expired }
 // Time returns the timestamp (Command.Now) of the last command that succeeded, in Unix milliseconds.
 func (m *Machine) Time() int64 { return m.time }
 
-// Memory returns how much memory, in bytes, is allocated for the hot bytes of all streams.
+// Memory returns how much memory, in bytes, is allocated for the data of all streams.
 func (m *Machine) Memory() int64 { return m.local.memory }
 
 // Unflushed returns the total number of bytes in the group's streams that are not yet in a cold object.
@@ -60,7 +60,7 @@ func (m *Machine) Refers(id uint64) bool {
 	return ok
 }
 
-// KnowsObject reports whether an object is referenced or on the garbage list.
+// KnowsObject reports whether an object is referenced or awaits deletion (see Garbage).
 func (m *Machine) KnowsObject(id uint64) bool {
 	return m.Refers(id) || slices.Contains(m.garbage, id)
 }
@@ -102,7 +102,7 @@ func (m *Machine) FlushCandidates(limit int64) []FlushCandidate {
 	return picked
 }
 
-// flushCandidate returns up to limit hot bytes of the stream, starting at the given position.
+// flushCandidate returns up to limit of the stream's in-memory bytes, starting at the given position.
 func (s *state) flushCandidate(from uint64, limit int64) FlushCandidate {
 	to := min(s.tail, from+uint64(limit))
 	return FlushCandidate{

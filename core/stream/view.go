@@ -84,7 +84,7 @@ func (m *Machine) InheritedPlan(name Name, id, from, to uint64) (Plan, error) {
 	return s.plan(from, min(to, s.tail), int(to-from))
 }
 
-// ColdPlan is like InheritedPlan, but its plan never refers to hot bytes. For flushed bytes, the plan points to their
+// ColdPlan is like InheritedPlan, but its plan never refers to memory. For flushed bytes, the plan points to their
 // cold object, even if they are also still in memory. The plan stops before the first unflushed byte.
 func (m *Machine) ColdPlan(name Name, id, from, to uint64) (Plan, error) {
 	s, err := m.findForRange(name, id, from, to)
@@ -220,7 +220,7 @@ func (m *Machine) First(name Name) Mark {
 	return s.readExtra().first
 }
 
-// PendingForks returns the pending forks, keyed by the fork's name.
+// PendingForks returns the forks that are still being created, keyed by the fork's name.
 func (m *Machine) PendingForks() map[Name]*Fork {
 	forks := make(map[Name]*Fork, tree(&m.pending).Len())
 	tree(&m.pending).Scan(func(name Name, _ struct{}) bool {
