@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/httpapi/conns"
@@ -16,21 +17,24 @@ type conn struct {
 	loop   *loop
 	net    trackedConn
 
-	// Only the loop uses these fields.
+	// wanted means that no event or timer is certain to wake the loop for a lent connection; see work.
+	wanted atomic.Bool
+
+	// Only the loop changes these fields.
 	state    state
-	key      uint32    // in loop.polled; 0 if the connection is not polled
-	readable bool      // the socket may have input
-	more     bool      // see socket.Event.More
-	deadline time.Time // of the wait for a request, or for its rest; zero if neither has begun
+	key      uint32 // in loop.polled; 0 if the connection is not polled
+	readable bool   // the socket may have input
+	more     bool   // see socket.Event.More
 	timer    *time.Timer
 	timerDue time.Time // zero unless the timer is running
 	pipeline pipeline
 
 	// While the state is lent, these belong to the other goroutine.
-	input   input
-	output  output
-	private *exchange // nil, or unused at the moment; see exchange.private
-	closing bool      // no further request is served
+	deadline time.Time // of the wait for a request, or for its rest; zero if neither has begun
+	input    input
+	output   output
+	private  *exchange // nil, or unused at the moment; see exchange.private
+	closing  bool      // no further request is served
 
 	ctx    context.Context // of its requests
 	cancel context.CancelFunc
@@ -68,14 +72,19 @@ func (c *conn) onOpen() {
 
 func (c *conn) onInput(more bool) {
 	c.readable, c.more = true, c.more || more
-	if c.state == waiting {
-		c.advance()
-	}
+	c.resume()
 }
 
 func (c *conn) onTimer() {
-	if c.timerDue = (time.Time{}); c.state == waiting {
+	c.timerDue = time.Time{}
+	c.resume()
+}
+
+func (c *conn) resume() {
+	if c.state == waiting {
 		c.advance()
+	} else {
+		c.wanted.Store(true)
 	}
 }
 
@@ -142,6 +151,7 @@ func (c *conn) dispatch() {
 		c.state = submitted
 	default:
 		c.state = lent
+		c.wanted.Store(c.readable || c.timerDue.IsZero())
 		c.server.workers.serve(x)
 	}
 }

@@ -2,6 +2,7 @@ package lean
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"ursula/core/base/dirty"
 	"ursula/core/base/socket"
@@ -31,20 +32,29 @@ type mailbox struct {
 	poller *socket.Poller // nil if sockets cannot be polled
 	wake   chan struct{}  // replaces poller.Wake then
 
+	sleeping atomic.Bool // the loop has found no messages, and has not been woken since
+
 	mu       sync.Mutex
 	messages []message
-	sleeping bool // the loop must be woken for the next message
 }
 
-// post sends a message to the loop. It does not block.
+// post sends a message to the loop, and wakes it. It does not block.
 func (b *mailbox) post(m message) {
+	b.put(m)
+	b.notify()
+}
+
+// put leaves a message for the loop's next round.
+func (b *mailbox) put(m message) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	b.messages = append(b.messages, m)
-	sleeping := b.sleeping
-	b.sleeping = false
-	b.mu.Unlock()
+}
+
+// notify wakes the loop if it sleeps.
+func (b *mailbox) notify() {
 	switch {
-	case !sleeping:
+	case !b.sleeping.CompareAndSwap(true, false):
 	case b.poller != nil:
 		b.poller.Wake()
 	default:
@@ -56,8 +66,9 @@ func (b *mailbox) post(m message) {
 func (b *mailbox) wait() []socket.Event {
 	b.mu.Lock()
 	sleep := len(b.messages) == 0
-	b.sleeping = sleep
+	b.sleeping.Store(sleep)
 	b.mu.Unlock()
+	defer b.sleeping.Store(false)
 	switch {
 	case b.poller != nil && sleep:
 		return b.poller.Wait()
@@ -75,6 +86,6 @@ func (b *mailbox) take(used []message) []message {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	taken := b.messages
-	b.messages, b.sleeping = used[:0], false
+	b.messages = used[:0]
 	return taken
 }
