@@ -50,8 +50,9 @@ type Publishable interface {
 	// Cut freezes the state for a new checkpoint. The base argument identifies an earlier checkpoint, and the result
 	// has the changes since that checkpoint.
 	Cut(base stream.Base) *stream.Cut
-	// Published is called once the checkpoint from the last call of Cut is in the object store. Its arguments are the
-	// term and log index of the group's root.
+	// Published is called once the checkpoint from the last call of Cut is in the object store. The arguments come from
+	// the manifest.Root that describes the stored checkpoint: term is the term of the leader that wrote the root, and
+	// applied is the checkpoint's log index.
 	Published(term, applied uint64)
 	// Urgent reports whether the next checkpoint should be written now, ahead of schedule. That is needed when more
 	// streams were deleted or changed since the last checkpoint than the store's status document (manifest.Heartbeat)

@@ -161,8 +161,8 @@ func dropLast(parts [][]byte, n int) [][]byte {
 	return parts
 }
 
-// count adds the records in parts to the number of the client's next record (enc.records.Next). It does nothing if the
-// client reads by offset instead of by record number.
+// count advances enc.records.Next, the client's next record number, by one for each record in the given slices. It does
+// nothing if the client reads by offset instead of by record number.
 func (enc *eventEncoder) count(parts ...[]byte) {
 	if enc.records == nil {
 		return

@@ -105,8 +105,8 @@ func (m *Machine) copyChunk(c *Command) Result {
 	return Result{}
 }
 
-// copyOf returns the internal stream that holds the private copy of the bytes that the fork s inherits from another
-// bucket. It creates that stream if necessary. The caller may modify the result.
+// copyOf returns the internal stream that holds a fork's private copy of its inherited bytes, and creates that stream
+// if necessary. s is the fork, whose source is in another bucket. The caller may modify the result.
 func (m *Machine) copyOf(s *state) (*state, error) {
 	if dst, ok := m.streams.Get(s.name.forkCopy()); ok {
 		return m.mutable(dst), nil

@@ -182,8 +182,8 @@ func validEnds(from, to uint64, b []byte) bool {
 	return true
 }
 
-// Ends iterates over this range's record ends that are in (from, to]. All of these are stream positions. A range may
-// have millions of record ends.
+// Ends iterates over e's record ends that lie in (from, to]. The bounds and the yielded values are stream positions.
+// It decodes the ends on demand, because one entry may have millions.
 func (e Entry) Ends(from, to uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		mark := e.markBefore(from)

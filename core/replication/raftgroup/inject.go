@@ -68,10 +68,11 @@ const sentinelIndex = 1<<63 - 1
 //
 // The request must update the cache without writing to the log. It relies on two steps of Raft.appendEntries, and has
 // one entry for each:
-//  1. Raft finds the request's first entry that is beyond the cached last index, and passes the entries from there on
-//     to the log store (see the library's comment "Process any new entries"). So the first entry has sentinelIndex,
-//     which is beyond any index. That index also tells tailLog to store nothing.
-//  2. Raft caches the request's last entry as the end of the log ("Update the lastLog"). So the second entry is end.
+//  1. Raft passes entries to the log store once it reaches one beyond the cached last index (see the library's comment
+//     "Process any new entries"). So the request starts with an entry at sentinelIndex, which is beyond any real index.
+//     That index also tells tailLog to store nothing.
+//  2. Raft caches the index and term of the request's last entry ("Update the lastLog"). So the second entry carries
+//     end.Index and end.Term.
 //
 // The answer channel receives a value when Raft has handled the request.
 func (f rpcInjector) logEnd(r *raft.Raft, end raft.Log, answer chan raft.RPCResponse) bool {

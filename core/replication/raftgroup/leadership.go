@@ -249,8 +249,9 @@ func (e *Engine) Leader() (id string, changed <-chan struct{}) {
 	return k.id, k.changed
 }
 
-// LeaderReplaced returns a channel that is closed once this node learns of a leader other than the node id. A caller
-// that has sent a request to that node uses the channel to stop waiting, because a former leader may never respond.
+// LeaderReplaced returns a channel that is closed once this node learns of a leader other than the given one. A caller
+// that has sent a request to the given leader uses the channel to stop waiting, because a former leader may never
+// respond.
 func (e *Engine) LeaderReplaced(id string) <-chan struct{} {
 	k := e.leader.current.Load()
 	if k.last != id && k.last != "" {

@@ -129,7 +129,8 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	return grant, nil
 }
 
-// TryAllow implements access.Prompt, for single appends of clients whose credential is cached.
+// TryAllow is the non-blocking form of Allow (see access.Prompt). It grants only POST appends by clients whose
+// credential is cached, and not the appends within a transaction. A false result is not a refusal: Allow must decide.
 func (g *Guard) TryAllow(r *http.Request, op access.Operation, name string, pipelined bool) (access.Grant, bool) {
 	if op != access.Append || r.Method != http.MethodPost || isTransactionPart(r, name) {
 		return access.Grant{}, false
