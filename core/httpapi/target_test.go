@@ -21,7 +21,11 @@ func targetOf(t *testing.T, path string) (target, error) {
 
 func TestTargets(t *testing.T) {
 	const v1 = stream.DefaultBucket
-	for path, want := range map[string]target{
+	for path, want := range map[string]struct {
+		bucket, part, at, url string
+		name                  stream.Name
+		affine                bool
+	}{
 		"/v1/stream/a/b":                                 {bucket: v1, name: "v1/a/b", url: "/v1/stream/a/b"},
 		"/v1/stream/a%2Fsnapshot":                        {bucket: v1, name: "v1/a/snapshot", url: "/v1/stream/a/snapshot"},
 		"/v1/stream/%C3%BC%20x?offset=-1":                {bucket: v1, name: "v1/ü x", url: "/v1/stream/%C3%BC%20x"},
@@ -48,7 +52,11 @@ func TestTargets(t *testing.T) {
 		"/" + strings.Repeat("b", 64) + "/a":             {bucket: strings.Repeat("b", 64), name: stream.Name(strings.Repeat("b", 64) + "/a"), url: "/" + strings.Repeat("b", 64) + "/a"},
 		"/docs/" + strings.Repeat("a", 122-len("docs/")): {bucket: "docs", name: stream.Name("docs/" + strings.Repeat("a", 117)), url: "/docs/" + strings.Repeat("a", 117)},
 	} {
-		if got, err := targetOf(t, path); err != nil || got != want {
+		got, err := targetOf(t, path)
+		if want.url != "" && got.url() != want.url {
+			t.Errorf("%s: URL %s, want %s", path, got.url(), want.url)
+		}
+		if err != nil || got != (target{bucket: want.bucket, name: want.name, part: want.part, at: want.at, affine: want.affine}) {
 			t.Errorf("%s: %+v, %v\nwant %+v", path, got, err, want)
 		}
 	}

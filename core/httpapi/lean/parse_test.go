@@ -24,6 +24,7 @@ func plain() []string {
 		"PUT /s HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n",
 		"DELETE /s/ HTTP/1.1\r\nHost: x\r\nCookie: a=b; c=\"d\"\r\n\r\n",
 		"GET /s?cursor=1&offset=now HTTP/1.1\r\nx-odd!#$%&'*+.^_`|~: 1\r\nHOST: x\r\n\r\n",
+		"POST /docs/chat:1@x?token=aliveb HTTP/1.1\r\nHost: x\r\n\r\n",
 		post + post + strings.Replace(post, "p 1", "p 2", 1),
 	}
 }
