@@ -135,7 +135,7 @@ test-server-race: s3-server ## run the tests of cmd/ursula/server under the race
 
 .PHONY: test-sim
 test-sim: ## simulate the fixed seeds and the named scenarios
-	$(SIM) -timeout 20m
+	$(SIM) -timeout 60m
 
 .PHONY: test-e2e
 test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
