@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -24,8 +25,12 @@ const (
 func TestKillUnderLoad(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Args: smallFlags()})
-	killUnderLoad(t, server, harness.Scale(15, 50))
-	requireCold(t, filepath.Join(server.Dir(), "cold"))
+	cold := filepath.Join(server.Dir(), "cold")
+	killAndChange(t, server, harness.Scale(15, 50), func(*rand.Rand) {}, func() bool {
+		objects, _ := countCold(cold) // requireCold reports the error
+		return objects > 0
+	})
+	requireCold(t, cold)
 }
 
 // killUnderLoad kills a server so often, and checks the history of its clients.
@@ -34,15 +39,19 @@ func killUnderLoad(t *testing.T, server *harness.Server, kills int) *clients.Cro
 	return killAndChange(t, server, kills, func(*rand.Rand) {})
 }
 
-// killAndChange is killUnderLoad with something that changes while the server is dead.
-func killAndChange(t *testing.T, server *harness.Server, kills int, change func(*rand.Rand)) *clients.Crowd {
+// killAndChange is killUnderLoad with something that changes while the server is dead. It goes on for more kills
+// until each of the goals is reached.
+func killAndChange(t *testing.T, server *harness.Server, kills int, change func(*rand.Rand), goals ...func() bool) *clients.Crowd {
 	t.Helper()
 	seed := seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	crowd := clients.NewWith(clients.Options{Seed: seed, Nodes: []*wire.Client{wire.New(server.URL())}, Bulk: 5000, Owners: 8})
 	within(t, crowd.Prepare)
+	unfinished := func() bool {
+		return !worked(crowd) || slices.ContainsFunc(goals, func(reached func() bool) bool { return !reached() })
+	}
 	round := 0
-	for ; (round < kills || !worked(crowd) && round < 10*kills) && !t.Failed(); round++ { // a busy machine needs more
+	for ; (round < kills || unfinished() && round < 10*kills) && !t.Failed(); round++ { // a busy machine needs more
 		workUntilKilled(t.Context(), server, crowd, random)
 		change(random)
 		restart(server, random)
@@ -82,6 +91,14 @@ func worked(crowd *clients.Crowd) bool {
 // requireCold refuses a run in which no bytes ever left memory.
 func requireCold(t *testing.T, dir string) {
 	t.Helper()
+	objects, err := countCold(dir)
+	if err != nil || objects == 0 {
+		t.Errorf("%d cold objects (%v): flushing was not put to the test", objects, err)
+	}
+	t.Logf("%d cold objects at the end", objects)
+}
+
+func countCold(dir string) (int, error) {
 	objects := 0
 	err := filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() && filepath.Ext(name) == ".cold" {
@@ -89,10 +106,7 @@ func requireCold(t *testing.T, dir string) {
 		}
 		return err
 	})
-	if err != nil || objects == 0 {
-		t.Errorf("%d cold objects (%v): flushing was not put to the test", objects, err)
-	}
-	t.Logf("%d cold objects at the end", objects)
+	return objects, err
 }
 
 // workUntilKilled returns when the server is dead and the clients have stopped.
