@@ -118,7 +118,7 @@ func TestBurstsAreLimited(t *testing.T) {
 	must(t, ended.End())
 	ended.Close()
 	closed.Close()
-	if begin() == nil || begin() == nil || begin() != nil {
+	if first, second, third := begin(), begin(), begin(); first == nil || second == nil || third != nil {
 		t.Error("want room for exactly two more bursts")
 	}
 }
