@@ -54,14 +54,23 @@ func (n Name) Path() string {
 // clients cannot use such a name.
 const snapshotSuffix = "\x00snapshot"
 
+// foldSuffix ends the name of the internal stream that holds the fold of a State stream.
+const foldSuffix = "\x00fold"
+
 // MaxStoredNameBytes bounds the names of all streams, including internal ones.
-const MaxStoredNameBytes = MaxNameBytes + len(snapshotSuffix)
+const MaxStoredNameBytes = MaxNameBytes + max(len(snapshotSuffix), len(foldSuffix), len(forkCopySuffix))
 
 // Snapshot returns the name of the internal stream that holds the content of this stream's snapshot.
 func (n Name) Snapshot() Name { return n + snapshotSuffix }
 
 // IsSnapshot reports whether n names an internal stream that holds a stream snapshot.
 func (n Name) IsSnapshot() bool { return strings.HasSuffix(string(n), snapshotSuffix) }
+
+// Fold returns the name of the internal stream that holds this stream's fold.
+func (n Name) Fold() Name { return n + foldSuffix }
+
+// IsFold reports whether n names an internal stream that holds a fold.
+func (n Name) IsFold() bool { return strings.HasSuffix(string(n), foldSuffix) }
 
 // forkCopySuffix is appended to a fork's name, to name the internal stream that holds the fork's copy of its inherited
 // bytes.
@@ -75,15 +84,21 @@ func (n Name) forkCopy() Name { return n + forkCopySuffix }
 
 func (n Name) isForkCopy() bool { return strings.HasSuffix(string(n), forkCopySuffix) }
 
-// isInternal reports whether n names an internal stream. Such a stream holds either a stream snapshot or a fork's copy
+// isInternal reports whether n names an internal stream. Such a stream holds a stream snapshot, a fold, or a fork's copy
 // of its inherited bytes. Internal streams do not count toward the number of streams in a bucket or group.
-func (n Name) isInternal() bool { return n.IsSnapshot() || n.isForkCopy() }
+func (n Name) isInternal() bool { return n.IsSnapshot() || n.IsFold() || n.isForkCopy() }
+
+// owner returns the name of the stream that an internal stream belongs to. For any other stream it returns n.
+func (n Name) owner() Name {
+	name := strings.TrimSuffix(strings.TrimSuffix(string(n), snapshotSuffix), foldSuffix)
+	return Name(strings.TrimSuffix(name, forkCopySuffix))
+}
 
 // Affinity returns the part of the name that is hashed to select its slot. In the built-in bucket that is the whole
 // name. In other buckets it is the bucket and the first path segment (the affinity key), so streams that share this
 // segment are always in one group.
 func (n Name) Affinity() string {
-	n = Name(strings.TrimSuffix(strings.TrimSuffix(string(n), snapshotSuffix), forkCopySuffix))
+	n = n.owner()
 	if strings.HasPrefix(string(n), DefaultBucket+"/") {
 		return string(n)
 	}
