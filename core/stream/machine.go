@@ -344,8 +344,13 @@ func (m *Machine) keepObject(id uint64, o object) {
 //	0  the rules of the first builds
 //	1  the commands and rules of release 0.2
 //	2  the commands and rules of release 0.3
-//	3  all commands and rules of this build
-const Level = 3
+//	3  identities, temporary producers, and digests that restart after a trim
+//	4  all commands and rules of this build
+const Level = ApplicationsLevel
+
+// ApplicationsLevel is the first feature version with deep paths and subscriptions in every bucket, marked appends and
+// folds.
+const ApplicationsLevel = 4
 
 // OldestMachine returns the state of a group before the first entry of its Raft log is applied. That is an empty
 // machine at feature version 0.
