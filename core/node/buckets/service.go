@@ -118,7 +118,7 @@ func (l Local) configurable() bool { return l.Configurable == nil || l.Configura
 
 // Create implements Service.
 func (l Local) Create(ctx context.Context, name string, s namespace.Settings) error {
-	if s != (namespace.Settings{}) && !l.configurable() {
+	if s != (namespace.Settings{}) && !l.configurable() || s.Level() > l.Groups.Level() {
 		return replica.NeedsUpgrade()
 	}
 	return l.Registry.Create(ctx, name, s)
@@ -126,7 +126,8 @@ func (l Local) Create(ctx context.Context, name string, s namespace.Settings) er
 
 // Configure implements Service.
 func (l Local) Configure(ctx context.Context, name string, patch []byte) (namespace.Settings, error) {
-	if !l.configurable() || !l.supported(name) {
+	wanted, _ := namespace.Settings{}.Merge(patch) // an invalid patch is refused below
+	if !l.configurable() || !l.supported(name) || wanted.Level() > l.Groups.Level() {
 		return namespace.Settings{}, replica.NeedsUpgrade()
 	}
 	if name == stream.DefaultBucket {

@@ -22,6 +22,19 @@ type Settings struct {
 	MaxStreams Number `json:"max_streams,omitzero"` // in the bucket
 	MaxBytes   Number `json:"max_bytes,omitzero"`   // stored in the bucket
 	PublicRead Switch `json:"public_read,omitzero"` // reading its streams takes no credential
+
+	MessageOffsets Switch `json:"message_offsets,omitzero"` // reads add headers.offset to State messages
+	CompactState   Switch `json:"compact_state,omitzero"`   // State streams are folded by type and key
+	Yjs            Switch `json:"yjs,omitzero"`             // binary streams are documents of the Yjs protocol
+}
+
+// Level returns the feature version that all members must support before a bucket gets these settings. An earlier member
+// would drop them when it rewrites the bucket's entry.
+func (s Settings) Level() uint64 {
+	if s.MessageOffsets || s.CompactState || s.Yjs {
+		return stream.ApplicationsLevel
+	}
+	return 0
 }
 
 // Merge applies a JSON merge patch (RFC 7396). It returns an error that wraps ErrSettings for one with other members,
