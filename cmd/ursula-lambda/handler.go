@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -108,7 +109,7 @@ func streamed(others *proxy.Proxy) elsewhere {
 // by record or of a subresource takes no limit of bytes.
 func isPage(r *http.Request) bool {
 	query := r.URL.Query()
-	return r.Method == http.MethodGet && httpapi.IsStream(r.URL) && !query.Has("live") && !query.Has("record") && !query.Has("tail_records")
+	return r.Method == http.MethodGet && httpapi.IsStream(r.URL) && cmp.Or(query.Get("live"), "false") == "false" && !query.Has("record") && !query.Has("tail_records")
 }
 
 // isStreamed reports whether Lambda streams all of a response. JSON as lines has no length before it is written, but is shorter than its part of

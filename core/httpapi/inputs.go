@@ -35,6 +35,7 @@ type input struct {
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
+	writes       = streamWrites | postBatch | postTransaction | putAttributes | putSnapshot | putRetention | changeBucket | deleteBucket | changeControl
 	lists        = getList | getStreams
 	wholeReads   = getAttributes | getBootstrap | getBucket | lists | getControl
 	handleUses   = streamReads | appendStream | deleteStream
@@ -47,6 +48,9 @@ const (
 	onRead     = "it belongs on the GET of a stream"
 	onList     = "it belongs on a listing"
 )
+
+// hWriteFence comes from a proposal for the protocol, which this server does not implement.
+const hWriteFence = "Write-Fence"
 
 var knownHeaders = [...]input{
 	{hStreamTTL, createStream, handleUses, onCreate},
@@ -67,6 +71,7 @@ var knownHeaders = [...]input{
 		hIdentityMatch, appendStream | deleteStream | postBatch, streamReads,
 		"it belongs on an append, batch or delete of a stream; operations of a transaction have identity_match",
 	},
+	{hWriteFence, 0, allRoutes, ""},
 	{hSnapshotMatch, putSnapshot, 0, onSnapshot},
 	{hSnapshotDigest, putSnapshot, 0, onSnapshot},
 	{
@@ -133,7 +138,7 @@ func checkInputs(response http.Header, r *http.Request, t target) error {
 	switch {
 	case on&positioned != 0:
 		return checkPosition(r.URL.Query(), t)
-	case on == readStream && r.Header[hIfMatch] != nil && r.URL.Query().Has("live"):
+	case on == readStream && r.Header[hIfMatch] != nil && isLive(r.URL.Query()):
 		return fmt.Errorf("%w: If-Match is not supported on a live read", errHeader)
 	case on == deleteBucket:
 		return checkPurge(r.URL.Query())
@@ -142,10 +147,10 @@ func checkInputs(response http.Header, r *http.Request, t target) error {
 }
 
 // reportIgnored tells the client which of its request headers or parameters were ignored, by listing their names in the
-// given response header. It does so only for writes to a stream. The response to a read may be cached, and the list
+// given response header. It does so only for writes. The response to a read may be cached, and the list
 // would then be wrong for other clients that get the same response.
 func reportIgnored(response http.Header, header string, names []string, on routes) {
-	if names != nil && on&streamWrites != 0 {
+	if names != nil && on&writes != 0 {
 		slices.Sort(names)
 		response[header] = []string{strings.Join(slices.Compact(names), ", ")}
 	}
@@ -193,6 +198,7 @@ func checkParameters(response http.Header, query string, on routes) error {
 		}
 		known := knownParameters[i]
 		switch {
+		case known.honoured&on == 0 && pair == "live="+notLive:
 		case known.ignored&on != 0:
 			ignored = append(ignored, known.name)
 		case on&wholeReads != 0 && pair == "offset=-1": // these routes always read from the beginning

@@ -97,11 +97,18 @@ func (q *query) setOffset(value string) (err error) {
 	return err
 }
 
+// notLive is the value of the live parameter that means the same as its absence.
+const notLive = "false"
+
+// isLive reports whether a query asks for a live read.
+func isLive(query url.Values) bool { return query.Has("live") && query.Get("live") != notLive }
+
 func (q *query) setMode(value string) error {
 	if q.mode != catchUp {
 		return fmt.Errorf("%w: live is given twice", errParameter)
 	}
 	switch value {
+	case notLive:
 	case "long-poll":
 		q.mode = longPoll
 	case "sse":
