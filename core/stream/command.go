@@ -91,6 +91,8 @@ type Command struct {
 func (c *Command) Level() uint64 {
 	var fields uint64
 	switch {
+	case c.Op == OpCreate && c.Name.IsDeep():
+		fields = ApplicationsLevel
 	case c.hasIdentity():
 		fields = IdentityLevel
 	case c.SeqSpan > 0, c.conditional():

@@ -94,16 +94,22 @@ func (n Name) owner() Name {
 	return Name(strings.TrimSuffix(name, forkCopySuffix))
 }
 
-// Affinity returns the part of the name that is hashed to select its slot. In the built-in bucket that is the whole
-// name. In other buckets it is the bucket and the first path segment (the affinity key), so streams that share this
-// segment are always in one group.
+// IsDeep reports whether n is outside the built-in bucket and has a path of more than two segments. Such names need
+// ApplicationsLevel, because earlier releases compute another slot for them.
+func (n Name) IsDeep() bool {
+	return n.Bucket() != DefaultBucket && strings.Count(string(n.owner()), "/") > 2
+}
+
+// Affinity returns the part of the name that is hashed to select its slot. For a path of one or two segments outside
+// the built-in bucket, that is the bucket and the first segment (the affinity key), so streams that share this segment
+// are always in one group. For all others it is the whole name. An internal stream has the affinity of its owner.
 func (n Name) Affinity() string {
 	n = n.owner()
-	if strings.HasPrefix(string(n), DefaultBucket+"/") {
+	bucket, path, _ := strings.Cut(string(n), "/")
+	key, rest, _ := strings.Cut(path, "/")
+	if bucket == DefaultBucket || strings.Contains(rest, "/") {
 		return string(n)
 	}
-	bucket, path, _ := strings.Cut(string(n), "/")
-	key, _, _ := strings.Cut(path, "/")
 	return string(n[:min(len(bucket)+len("/")+len(key), len(n))]) // a forwarded command may have a name without a slash
 }
 

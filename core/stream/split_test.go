@@ -42,7 +42,7 @@ func TestAHeldStreamMoves(t *testing.T) {
 func TestAffinityDecidesTheSlot(t *testing.T) {
 	for name, want := range map[Name]string{
 		"v1/a": "v1/a", "v1/a/b": "v1/a/b", "bucket/stream": "bucket/stream",
-		"bucket/agent/one": "bucket/agent", "bucket/agent/two/three": "bucket/agent",
+		"bucket/agent/one": "bucket/agent", "bucket/agent/two/three": "bucket/agent/two/three",
 	} {
 		if got := name.Affinity(); got != want {
 			t.Errorf("the affinity of %s is %q, not %q", name, got, want)
