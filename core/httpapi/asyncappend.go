@@ -41,7 +41,10 @@ type asyncAppend struct {
 func (a *asyncAppender) Prepare(response http.Header, request async.Request) async.Responder {
 	h, r := a.handler, request.HTTP
 	t, err := parseTarget(r.URL)
-	if err != nil || routeOf(r, t) != appendStream || h.writeOrigins.check(r) != nil || checkInputs(response, r, t) != nil || !h.tracker.enter() {
+	if err != nil || routeOf(r, t) != appendStream || h.checkLevel(t) != nil {
+		return nil
+	}
+	if h.writeOrigins.check(r) != nil || checkInputs(response, r, t) != nil || !h.tracker.enter() {
 		return nil
 	}
 	p, ok := a.free.Get().(*asyncAppend)

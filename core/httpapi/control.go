@@ -7,10 +7,9 @@ import (
 	"strings"
 
 	"ursula/core/httpapi/access"
-	"ursula/core/stream"
 )
 
-// controlHandler passes requests below /v1/stream/__ds to the subscription API (package control).
+// controlHandler passes requests below a root's __ds to the subscription API (package control).
 type controlHandler struct {
 	auth   authorizer
 	bodies *bodyPool
@@ -26,7 +25,7 @@ const maxControl = 1 << 20
 // escape (\u00XX).
 const maxReport = 64 << 20
 
-// controlLimit returns the maximum body size of a request to the subscription API. path is relative to Root.
+// controlLimit returns the maximum body size of a request to the subscription API. path is relative to a root.
 func controlLimit(method, path string) int64 {
 	rest, ok := strings.CutPrefix(path, reserved+"/subscriptions/")
 	if _, action, _ := strings.Cut(rest, "/"); ok && method == http.MethodPost && (action == "ack" || action == "callback") {
@@ -37,8 +36,9 @@ func controlLimit(method, path string) int64 {
 
 // serve serves a request below __ds. It reads the whole body before it passes the request on, so that the body counts
 // against the memory budget that all request bodies share.
-func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, path string) error {
-	grant, err := h.auth.ask(r, access.Subscribe, stream.DefaultBucket+"/"+path)
+func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target) error {
+	path := strings.TrimPrefix(r.URL.Path, t.root)
+	grant, err := h.auth.ask(r, access.Subscribe, t.bucket+"/"+path)
 	if err != nil {
 		return err
 	}

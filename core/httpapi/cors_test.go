@@ -171,7 +171,7 @@ func TestWelcome(t *testing.T) {
 	s := serve(t, nil)
 	for path, want := range map[string]string{
 		"/": s.http.URL + Root + "hello", "/streams/a": "not found", "/v1/stream": Root + "{path}",
-		"/v1/streams/a": Root + "{path}", "/v1/stream/": Root + "{path}", "/favicon.ico": Root + "{path}",
+		"/v1/streamz/a": Root + "{path}", "/v1/stream/": Root + "{path}", "/favicon.ico": Root + "{path}",
 	} {
 		status := http.StatusNotFound
 		switch path {

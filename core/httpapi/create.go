@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -15,20 +16,22 @@ import (
 
 // creator creates streams and forks.
 type creator struct {
-	auth    authorizer
-	writer  store.Writer
-	present store.Reader
-	bodies  *bodyPool
-	ids     identities
-	public  publicURL
-	errs    errorWriter
+	auth      authorizer
+	writer    store.Writer
+	present   store.Reader
+	bodies    *bodyPool
+	ids       identities
+	public    publicURL
+	errs      errorWriter
+	misplaced *misplacedWarner
 }
 
 // create serves PUT.
 func (h *creator) create(w http.ResponseWriter, r *http.Request, t target) error {
+	h.misplaced.check(w.Header(), t)
 	c, err := createHeaders(r, t)
 	if err == nil && c.Fork != nil {
-		err = h.auth.allowed(r, access.Read, c.Fork.Source)
+		err = cmp.Or(h.auth.allowed(r, access.Read, c.Fork.Source), checkDepth(c.Fork.Source, h.ids.level))
 	}
 	if err != nil {
 		return err
@@ -83,7 +86,7 @@ func createHeaders(r *http.Request, t target) (c *stream.Command, err error) {
 	if c.Expiry, err = parseExpiry(r.Header); err != nil {
 		return nil, err
 	}
-	if c.Fork, err = parseFork(r.Header, t.bucket); err != nil {
+	if c.Fork, err = parseFork(r.Header, t); err != nil {
 		return nil, err
 	}
 	if c.Identity, err = parseIdentity(r.Header, hIdentity); err != nil {
@@ -160,9 +163,9 @@ func parseExpiry(head http.Header) (stream.Expiry, error) {
 	return expiry, nil
 }
 
-// parseFork parses the fork headers of a request that creates a stream in the given bucket. It returns nil if the
+// parseFork parses the fork headers of a request that creates the stream t. It returns nil if the
 // request does not create a fork.
-func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
+func parseFork(head http.Header, t target) (*stream.Fork, error) {
 	from, isFork := header(head, hForkedFrom)
 	offset, hasOffset := header(head, hForkOffset)
 	sub, hasSub := header(head, hForkSubOffset)
@@ -174,7 +177,7 @@ func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
 	}
 	fork := &stream.Fork{Requested: stream.Offset{Position: stream.CurrentTail}}
 	var err error
-	if fork.Source, err = parseSource(from, bucket); err != nil {
+	if fork.Source, err = parseSource(from, t); err != nil {
 		return nil, err
 	}
 	if hasOffset {
@@ -195,14 +198,10 @@ func parseFork(head http.Header, bucket string) (*stream.Fork, error) {
 // parseSource returns the name of a fork's source, given the value of the Stream-Forked-From header. A value that
 // begins with "/" is the source's URL path. Any other value is relative to the fork's bucket. Both forms are
 // percent-decoded like a request URL.
-func parseSource(from, bucket string) (stream.Name, error) {
+func parseSource(from string, fork target) (stream.Name, error) {
 	whole := from
-	switch {
-	case strings.HasPrefix(from, "/"):
-	case bucket == stream.DefaultBucket:
-		whole = Root + from
-	default:
-		whole = "/" + bucket + "/" + from
+	if !strings.HasPrefix(from, "/") {
+		whole = cmp.Or(fork.root, "/"+fork.bucket+"/") + from
 	}
 	path, err := url.PathUnescape(whole)
 	if err != nil {

@@ -1,11 +1,11 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
 	"runtime"
-	"strings"
 
 	"ursula/core/base/buffer"
 	"ursula/core/base/fair"
@@ -27,6 +27,7 @@ type Handler struct {
 	auth         authorizer
 	errs         errorWriter
 	elsewhere    func(http.ResponseWriter, *http.Request) error // Options.Elsewhere
+	level        func() uint64                                  // Options.Level
 
 	reads   *readHandler
 	appends *appender
@@ -63,7 +64,7 @@ func New(opts Options) *Handler {
 		conns     = &sseConns{rotate: o.Rotate, now: o.Now, random: o.Random}
 	)
 	h := &Handler{
-		tracker: tracker, auth: auth, errs: errs, elsewhere: o.Elsewhere,
+		tracker: tracker, auth: auth, errs: errs, elsewhere: o.Elsewhere, level: o.Level,
 		readOrigins:  newReadOrigins(o.Origins, o.Credentials),
 		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
 	}
@@ -82,7 +83,7 @@ func New(opts Options) *Handler {
 	h.appends = &appender{
 		auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, locator: locator, ids: ids, errs: errs, lookupWait: o.BodyWait,
 	}
-	h.creates = &creator{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, ids: ids, public: public, errs: errs}
+	h.creates = &creator{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, ids: ids, public: public, errs: errs, misplaced: newMisplacedWarner(o.Logger)}
 	h.deletes = &deleter{writer: o.Writer, errs: errs}
 	h.buckets = &bucketHandler{auth: auth, buckets: o.Buckets, writer: o.Writer, bodies: bodies, public: public}
 	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, responses: responses, ids: ids}
@@ -120,8 +121,8 @@ func (h *Handler) Drain(ctx context.Context) error { return h.tracker.drain(ctx)
 // Root is the path below which streams of the built-in bucket live.
 const Root = "/v1/stream/"
 
-// reserved is the path segment after Root that never names a stream. Below this segment are the subscription API and
-// the subresources of the built-in bucket's streams.
+// reserved is the path segment after a root that never names a stream. Below this segment are the subscription API and
+// the subresources of streams.
 const reserved = "__ds"
 
 // ServeHTTP serves one request.
@@ -175,12 +176,12 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read) {
 		return store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
 	}
-	if err := checkInputs(w.Header(), r, t); err != nil {
+	if err := cmp.Or(checkInputs(w.Header(), r, t), h.checkLevel(t)); err != nil {
 		r = refuseAfterAsk(r, err)
 	}
 	switch {
 	case t.part == reserved:
-		return h.control.serve(w, r, strings.TrimPrefix(r.URL.Path, Root))
+		return h.control.serve(w, r, t)
 	case t.part != "":
 		return h.servePart(w, r, t)
 	case t.name == "":

@@ -242,11 +242,11 @@ func isEscaped(pair string) bool {
 }
 
 // checkPosition validates how the URL of a snapshot or trim request names a point in the stream. The URL may give an
-// offset or a record number, but not both. Only the built-in bucket accepts the offset as a query parameter. In other
-// buckets the offset must be part of the path.
+// offset or a record number, but not both. Only a URL below a root has the offset as a query parameter. In a
+// short URL the offset must be part of the path.
 func checkPosition(query url.Values, t target) error {
 	switch {
-	case query.Get("offset") != "" && t.bucket != stream.DefaultBucket: // an empty offset counts as absent
+	case query.Get("offset") != "" && t.root == "": // an empty offset counts as absent
 		return fmt.Errorf("%w: in a bucket the offset is part of the path: %s/%s/{offset}", errParameter, t.url(), t.part)
 	case query.Has("record") && t.at != "":
 		return fmt.Errorf("%w: record excludes an offset", errParameter)

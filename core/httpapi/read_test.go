@@ -143,7 +143,7 @@ func FuzzSource(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, from string) {
-		name, err := parseSource(from, stream.DefaultBucket)
+		name, err := parseSource(from, target{root: Root, bucket: stream.DefaultBucket})
 		if err != nil {
 			return
 		}

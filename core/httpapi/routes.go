@@ -93,7 +93,7 @@ func resourceOf(u *url.URL, t target) resource {
 	case partBuckets:
 		return resource{get: getList, head: getList}
 	case reserved:
-		if u.Path == Root+reserved+"/subscriptions" {
+		if u.Path == t.root+reserved+"/subscriptions" {
 			return resource{get: getList, head: getList}
 		}
 		return resource{get: getControl, head: getControl, put: changeControl, post: changeControl, delete: changeControl}

@@ -15,11 +15,12 @@ import (
 
 // target is the resource that a URL names: a stream, a bucket, or a subresource of one.
 type target struct {
+	root   string // the protocol root that the URL begins with (see CutRoot); "" for a short URL, /{bucket}/...
 	bucket string
 	name   stream.Name // "" for a bucket; for $transaction, "bucket/affinity-key"
 	part   string      // subresource, "" without one
-	at     string      // the subresource's offset, from the path or, in the built-in bucket, from ?offset=; may be ""
-	affine bool        // the path is /{bucket}/{affinity key}/...; streams with one key share a Raft group
+	at     string      // the subresource's offset, from the path or, below a root, from ?offset=; may be ""
+	affine bool        // the path is {affinity key}/{name}; streams with one key share a Raft group
 	client string      // whose limits the request counts against (access.Grant.Client); set once it is allowed
 	signed bool        // the request was allowed by the token of a signed URL; set only for PUT of a stream
 }
@@ -36,8 +37,8 @@ const (
 	partBuckets     = "buckets"      // of the server
 )
 
-// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. They are forbidden as
-// the last segment of a stream name that has an affinity key, because the URL would be ambiguous. For example,
+// streamParts are the names of a stream's subresources, which follow the stream's name in a URL. A short URL cannot
+// have them as the last segment of a stream name that has an affinity key, because the URL would be ambiguous. For example,
 // /{bucket}/a/snapshot could mean the snapshot of stream "a", or the stream "snapshot" with the affinity key "a".
 var streamParts = []string{partSnapshot, partRetention, partBootstrap, partAttributes, partBatch, partTransaction}
 
@@ -46,7 +47,7 @@ const (
 	maxBucketName = 64
 	bucketLetters = "abcdefghijklmnopqrstuvwxyz0123456789_-"
 
-	maxBucketedName = 122 // maximum bytes of "bucket/name", for a stream outside the built-in bucket
+	maxBucketedName = 122 // maximum bytes of "bucket/name", in a short URL
 )
 
 // reservedBuckets are names that no bucket may have. A bucket's name is the first segment of its URL, and servers and
@@ -71,8 +72,8 @@ func CutBucket(path string) (below string, found bool) {
 
 // parseTarget determines from the path of a URL which bucket, stream or subresource the URL names.
 func parseTarget(u *url.URL) (target, error) {
-	if path, found := strings.CutPrefix(u.Path, Root); found {
-		return builtInTarget(u, path)
+	if root, bucket, path, found := CutRoot(u.Path); found {
+		return rootTarget(u, target{root: root, bucket: bucket}, path)
 	}
 	segments, err := splitPath(u)
 	switch {
@@ -90,21 +91,21 @@ func parseTarget(u *url.URL) (target, error) {
 	return bucketTarget(segments[0], segments[1:])
 }
 
-// url returns the path of the stream or bucket, percent-encoded.
+// url returns the path of the stream or bucket, percent-encoded, in the form that the request used.
 func (t target) url() string {
-	if path, builtIn := strings.CutPrefix(string(t.name), stream.DefaultBucket+"/"); builtIn {
-		return escaped(Root + path)
+	if t.root != "" && t.name != "" {
+		return escaped(t.root + t.name.Path())
 	}
 	return escaped("/" + cmp.Or(string(t.name), t.bucket))
 }
 
 // subresource returns the URL path of one of the stream's subresources. part is the subresource's name. at is an offset
-// and query is a query string; both may be empty. In the built-in bucket, the offset goes into the query. In other
-// buckets, it is the last path segment.
+// and query is a query string; both may be empty. Below a root, the offset goes into the query. In a short URL, it is
+// the last path segment.
 func (t target) subresource(part, at, query string) string {
 	path := t.url() + "/" + part
-	if t.bucket == stream.DefaultBucket {
-		path = Root + reserved + "/" + part + "/" + strings.TrimPrefix(t.url(), Root)
+	if t.root != "" {
+		path = t.root + reserved + "/" + part + "/" + escaped(t.name.Path())
 		if at != "" {
 			query, at = strings.TrimSuffix("offset="+at+"&"+query, "&"), ""
 		}
@@ -118,11 +119,16 @@ func (t target) subresource(part, at, query string) string {
 	return path
 }
 
-// builtInTarget parses the URL of a resource in the built-in bucket. path is the percent-decoded part after Root. In
-// this bucket any path may be the name of a stream, so subresources and the subscription API are all below the reserved
-// segment __ds.
-func builtInTarget(u *url.URL, path string) (t target, err error) {
-	t = target{bucket: stream.DefaultBucket}
+// rootTarget parses a URL below a root. t has the root and its bucket, and path is the percent-decoded part after the
+// root. Almost any path may be the name of a stream, so subresources and the subscription API are all below the
+// reserved segment __ds.
+//
+// The exception is {key}/$transaction outside the built-in bucket. Access rules know a transaction by that name, so a
+// permission for the transaction would also cover a stream of that name.
+func rootTarget(u *url.URL, t target, path string) (_ target, err error) {
+	if t.bucket != stream.DefaultBucket && !IsBucketName(t.bucket) {
+		return target{}, errBucketName
+	}
 	if first, below, _ := strings.Cut(path, "/"); first == reserved {
 		t.part, path, _ = strings.Cut(below, "/")
 		switch {
@@ -137,11 +143,26 @@ func builtInTarget(u *url.URL, path string) (t target, err error) {
 	if path == "" {
 		return t, errNoRoute
 	}
-	t.name, err = streamName(path)
+	t.affine = t.bucket != stream.DefaultBucket && strings.Count(path, "/") == 1
+	if key, found := strings.CutSuffix(path, "/"+partTransaction); found && t.affine {
+		if t.part != "" {
+			return t, fmt.Errorf("%w: %q is reserved", stream.ErrName, partTransaction)
+		}
+		t.part, path = partTransaction, key
+	}
+	t.name, err = streamName(t.bucket, path)
 	return t, err
 }
 
-// bucketTarget parses a URL of the form /{bucket}/..., for any bucket but the built-in one. path holds the segments
+// transactionMember returns the name of the stream with the given last segment in the transaction that t names.
+func (t target) transactionMember(segment string) (stream.Name, error) {
+	if t.root == "" || segment == partTransaction {
+		return bucketedName(t.bucket, []string{t.name.Path(), segment})
+	}
+	return streamName(t.bucket, t.name.Path()+"/"+segment)
+}
+
+// bucketTarget parses a short URL, which has the form /{bucket}/..., for any bucket but the built-in one. path holds the segments
 // after the bucket's name.
 func bucketTarget(bucket string, path []string) (t target, err error) {
 	if !IsBucketName(bucket) {
@@ -157,8 +178,11 @@ func bucketTarget(bucket string, path []string) (t target, err error) {
 	}
 	path, t.part, t.at = cutPart(path)
 	t.affine = len(path) == 2 || t.part == partTransaction
-	if len(path) > 2 || len(path) == 2 && t.part == partTransaction {
+	switch {
+	case len(path) == 2 && t.part == partTransaction:
 		return t, errNoRoute
+	case len(path) > 2:
+		return t, fmt.Errorf("%w; paths of more than two segments in this bucket, and its subscriptions, are below %s", errNoRoute, RootOf(bucket))
 	}
 	t.name, err = bucketedName(bucket, path)
 	return t, err
@@ -185,7 +209,7 @@ func bucketedName(bucket string, path []string) (stream.Name, error) {
 	case err != nil:
 		return "", err
 	case len(name) > maxBucketedName:
-		return "", fmt.Errorf("%w: longer than %d bytes with its bucket", stream.ErrName, maxBucketedName)
+		return "", fmt.Errorf("%w: longer than %d bytes with its bucket; longer paths are below %s", stream.ErrName, maxBucketedName, RootOf(bucket))
 	case strings.Contains(string(name), ".."):
 		return "", fmt.Errorf("%w: two dots", stream.ErrName)
 	case len(path) == 1 && path[0] == partStreams, len(path) == 2 && slices.Contains(streamParts, path[1]):
@@ -253,12 +277,12 @@ func setLocation(head http.Header, r *http.Request, base string, t target) {
 	head["Location"] = []string{location}
 }
 
-// streamName returns the stream name for a percent-decoded path below Root.
-func streamName(path string) (stream.Name, error) {
-	if len(stream.DefaultBucket)+1+len(path) > stream.MaxNameBytes {
+// streamName returns the stream name for a percent-decoded path below a bucket's root.
+func streamName(bucket, path string) (stream.Name, error) {
+	if len(bucket)+1+len(path) > stream.MaxNameBytes {
 		return "", errLongName
 	}
-	return stream.MakeName(stream.DefaultBucket, path)
+	return stream.MakeName(bucket, path)
 }
 
 // publicURL is the URL under which clients reach the server, as configured in Options.PublicURL. It may be empty.

@@ -56,7 +56,8 @@ func TestTargets(t *testing.T) {
 		if want.url != "" && got.url() != want.url {
 			t.Errorf("%s: URL %s, want %s", path, got.url(), want.url)
 		}
-		if err != nil || got != (target{bucket: want.bucket, name: want.name, part: want.part, at: want.at, affine: want.affine}) {
+		root, _, _, _ := CutRoot(path)
+		if err != nil || got != (target{root: root, bucket: want.bucket, name: want.name, part: want.part, at: want.at, affine: want.affine}) {
 			t.Errorf("%s: %+v, %v\nwant %+v", path, got, err, want)
 		}
 	}

@@ -182,7 +182,7 @@ func (o *transactionAppend) command(t target) (c stream.Command, err error) {
 		return c, fmt.Errorf("%w: a slash in %.80q", stream.ErrName, o.Stream)
 	}
 	c = stream.Command{Op: stream.OpAppend, ContentType: o.ContentType, Close: o.Close, Match: o.Match}
-	if c.Name, err = bucketedName(t.bucket, []string{t.name.Path(), o.Stream}); err != nil {
+	if c.Name, err = t.transactionMember(o.Stream); err != nil {
 		return c, err
 	}
 	if o.Seq != nil {

@@ -59,14 +59,14 @@ func routes() otel.Routes {
 // routeOf tells requests apart by how long they may take: a live reader waits
 // as long as nothing happens.
 func routeOf(r *http.Request) int {
-	path, builtIn := strings.CutPrefix(r.URL.Path, httpapi.Root)
+	_, _, path, inRoot := httpapi.CutRoot(r.URL.Path)
 	below, inBucket := httpapi.CutBucket(r.URL.Path)
 	switch {
-	case !builtIn && !inBucket:
+	case !inRoot && !inBucket:
 		return routeOther
 	case (below == "streams" || path == "__ds/streams") && asksLive(r.URL.RawQuery):
 		return routeLive
-	case inBucket && below == "", builtIn && (path == "__ds" || strings.HasPrefix(path, "__ds/")):
+	case inBucket && below == "", inRoot && (path == "__ds" || strings.HasPrefix(path, "__ds/")):
 		return routeControl
 	case r.Method == http.MethodGet && asksLive(r.URL.RawQuery):
 		return routeLive
@@ -77,6 +77,10 @@ func routeOf(r *http.Request) int {
 // templateOf returns the path of a request without the names in it, "" for one outside the protocol.
 func templateOf(r *http.Request) string {
 	below, inBucket := httpapi.CutBucket(r.URL.Path)
+	root, bucket, path, _ := httpapi.CutRoot(r.URL.Path)
+	if root == httpapi.RootOf(bucket) {
+		root = httpapi.RootOf("{bucket}")
+	}
 	switch route := routeOf(r); {
 	case route == routeOther:
 		return ""
@@ -84,10 +88,10 @@ func templateOf(r *http.Request) string {
 		return "/{bucket}"
 	case inBucket:
 		return "/{bucket}/{path}"
-	case route == routeControl, r.URL.Path == httpapi.Root+"__ds/streams":
-		return httpapi.Root + "__ds/{path}"
+	case route == routeControl, path == "__ds/streams":
+		return root + "__ds/{path}"
 	}
-	return httpapi.Root + "{path}"
+	return root + "{path}"
 }
 
 // asksLive looks for the parameter without parsing the query, which the

@@ -1,0 +1,69 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// A root is a URL path below which one bucket serves the whole protocol: streams with paths of any depth, and __ds.
+// Every bucket has the root that RootOf returns. The built-in bucket also has Root and AliasRoot.
+
+// AliasRoot is another root of the built-in bucket. The protocol's durable proxy has this path built in.
+const AliasRoot = "/v1/streams/"
+
+// The parts of a bucket's root before and after its name.
+const (
+	rootPrefix = "/v1/buckets/"
+	rootSuffix = "/stream/"
+)
+
+// RootOf returns the root that contains a bucket's name. It ends with a slash.
+func RootOf(bucket string) string { return rootPrefix + bucket + rootSuffix }
+
+// CutRoot splits a percent-decoded URL path into a root, the root's bucket, and the rest. It does not validate the
+// bucket's name.
+func CutRoot(path string) (root, bucket, below string, found bool) {
+	for _, root := range [...]string{Root, AliasRoot} {
+		if below, found := strings.CutPrefix(path, root); found {
+			return root, stream.DefaultBucket, below, true
+		}
+	}
+	rest, named := strings.CutPrefix(path, rootPrefix)
+	bucket, _, _ = strings.Cut(rest, "/")
+	if below, found = strings.CutPrefix(rest[len(bucket):], rootSuffix); !named || !found {
+		return "", "", "", false
+	}
+	return path[:len(path)-len(below)], bucket, below, true
+}
+
+const afterUpgrade = "once all nodes of the cluster run a release with feature version %d"
+
+var (
+	errDeepTooEarly = fmt.Errorf("%w: paths of more than two segments in a bucket work "+afterUpgrade,
+		store.ErrUnavailable, stream.ApplicationsLevel)
+	errControlTooEarly = fmt.Errorf("%w: subscriptions outside "+Root+" work "+afterUpgrade,
+		store.ErrUnavailable, stream.ApplicationsLevel)
+)
+
+// checkDepth refuses the name of a stream that some members of the cluster would look for in another group.
+func checkDepth(name stream.Name, level func() uint64) error {
+	if name.IsDeep() && level() < stream.ApplicationsLevel {
+		return errDeepTooEarly
+	}
+	return nil
+}
+
+// checkLevel refuses a URL that not all members of the cluster can serve. Subscription requests are passed on with
+// their path, and workers call back at any member, so these need members that know the root.
+func (h *Handler) checkLevel(t target) error {
+	switch {
+	case h.elsewhere != nil: // its feature version may be unknown, and a stream that it cannot find is read elsewhere
+		return nil
+	case t.part == reserved && t.root != Root && h.level() < stream.ApplicationsLevel:
+		return errControlTooEarly
+	}
+	return checkDepth(t.name, h.level)
+}
