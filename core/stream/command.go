@@ -12,7 +12,10 @@ import (
 // Small fields are declared next to each other to avoid padding. That keeps the struct within the Go allocator's size
 // class of 512 bytes.
 type Command struct {
-	Op  Op
+	Op        Op
+	Automatic bool // OpTrim: requested by the server. A client's trim needs a stream snapshot; this does not
+	SkipGrace bool // OpExpire: no grace period. Otherwise the proposer sets Grace to the configured one
+
 	Now int64 // Unix milliseconds, stamped by the leader
 	// Term is the Raft term of the command's log entry, or 0 without Raft. It is not encoded, because the caller of
 	// Apply sets it.
@@ -56,6 +59,10 @@ type Command struct {
 	Replaces string     // OpPublish: if set, the Published.Digest that the current stream snapshot must have
 	First    Mark       // OpCreate and OpRetain: the first byte that the fork inherits; earlier ones were trimmed
 
+	// Fold is the new fold in OpFold, and the inherited one in the OpCreate of some forks. Its content is at the end of Data.
+	// An automatic OpTrim has it if the proposer relies on a fold: the trim is then refused if the stream has none.
+	Fold *Fold
+
 	// Ref and ID say what the command refers to:
 	//   - Ref identifies the reference that a fork holds to its source. It is unique for each fork.
 	//   - ID is the incarnation that the stream called Name must have.
@@ -64,8 +71,6 @@ type Command struct {
 
 	Position       uint64 // OpRetain: where the fork diverges. OpTrim: the first byte to keep. OpCopy: where Data begins
 	FeatureVersion uint64 // OpUpgrade
-	Automatic      bool   // OpTrim: requested by the server. A client's trim needs a stream snapshot; this does not
-	SkipGrace      bool   // OpExpire: no grace period. Otherwise the proposer sets Grace to the configured one
 
 	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
 	Outbox   uint64   // OpSettle: key in Machine.outbox of a fork's reference that its source has now dropped
@@ -91,7 +96,7 @@ type Command struct {
 func (c *Command) Level() uint64 {
 	var fields uint64
 	switch {
-	case c.Op == OpCreate && c.Name.IsDeep():
+	case c.Op == OpCreate && c.Name.IsDeep(), c.Fold != nil:
 		fields = ApplicationsLevel
 	case c.hasIdentity():
 		fields = IdentityLevel
@@ -127,7 +132,7 @@ func (c *Command) validate() error {
 }
 
 func (c *Command) validCreate() bool {
-	return (c.Before == nil || c.Fork != nil && *c.Before <= c.Fork.At) && c.inheritsFit()
+	return (c.Before == nil || c.Fork != nil && *c.Before <= c.Fork.At) && c.inheritsFit() && c.inheritedFoldFits()
 }
 
 func (c *Command) validFlush() bool { return c.Flush != nil }

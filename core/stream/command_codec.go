@@ -58,6 +58,8 @@ const (
 	tagSeqSpan = 55
 
 	tagIdentity = 60
+
+	tagFold = 70
 )
 
 // AppendCommand appends the encoding of c to dst.
@@ -147,6 +149,9 @@ func appendOptional(dst []byte, c *Command) []byte {
 	}
 	dst = appendTagged(dst, tagIdentity, c.Identity)
 	dst = appendTaggedUint(dst, tagSeqSpan, c.SeqSpan)
+	if c.Fold != nil {
+		dst = appendFold(append(dst, tagFold), c.Fold)
+	}
 	return dst
 }
 
@@ -280,6 +285,8 @@ func (c *Command) decodeOptional(tag uint64, d *Decoder) {
 		c.SeqSpan = d.Uvarint()
 	case tagIdentity:
 		c.Identity = d.string()
+	case tagFold:
+		c.Fold = d.fold()
 	case tagCondition:
 		c.If = d.condition()
 	case tagGate:

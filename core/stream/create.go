@@ -45,6 +45,10 @@ func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 		m.keepSnapshot(s, c)
 		own = &Command{Data: c.Data[c.Snapshot.Size:]}
 	}
+	if c.Fold != nil {
+		m.keepFold(s, c)
+		own = &Command{Data: own.Data[:uint64(len(own.Data))-c.Fold.Size]}
+	}
 	var stored []byte
 	if len(own.Data) > 0 {
 		stored = m.store(s, own)

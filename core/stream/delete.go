@@ -27,6 +27,7 @@ func (m *Machine) retire(s *state) {
 	case len(s.refs()) == 0:
 		m.remove(s)
 	case !s.deleted:
+		m.dropFold(s)
 		m.dropSnapshot(s)
 		s.editExtra().snapshot = nil
 		if s.isVisible() {

@@ -86,11 +86,14 @@ func (f *Fetch) Release() {
 	}
 }
 
-// companions returns the names of the internal streams that a command on s may also change. There are at most two: one
-// holds the stream snapshot of s, and the other holds the copy of the inherited bytes if s is a fork.
+// companions returns the names of the internal streams that a command on s may also change. They hold the stream
+// snapshot of s, its fold, and the copy of the inherited bytes if s is a fork.
 func (s *state) companions() (names []Name) {
 	if s.extra != nil && s.extra.snapshot != nil {
 		names = append(names, s.name.Snapshot())
+	}
+	if s.extra != nil && s.extra.fold.HasContent() {
+		names = append(names, s.name.Fold())
 	}
 	if s.fork != nil {
 		names = append(names, s.name.forkCopy())

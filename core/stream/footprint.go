@@ -61,6 +61,9 @@ func (s *state) footprint() int {
 	}
 	if r := s.extra; r != nil {
 		n += int(unsafe.Sizeof(*r)) + len(r.identity) + len(r.attributes) + len(r.refs)*refBytes + len(r.dates)*int(unsafe.Sizeof(Dated{}))
+		if r.fold != nil {
+			n += int(unsafe.Sizeof(*r.fold))
+		}
 		if p := r.snapshot; p != nil {
 			n += int(unsafe.Sizeof(*p)) + len(p.ContentType) + len(p.Digest)
 		}

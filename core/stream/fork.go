@@ -184,4 +184,7 @@ func (m *Machine) detach(s *state) {
 		m.dropSnapshot(s)
 		r.snapshot = nil
 	}
+	if r.fold != nil && r.fold.At < r.first.Position { // likewise
+		m.dropFold(s)
+	}
 }

@@ -224,6 +224,8 @@ func (m *Machine) apply(c *Command, events []Event) (Result, []Event) {
 		return m.publish(c), events
 	case OpTrim:
 		return m.trim(c), events
+	case OpFold:
+		return m.fold(c), events
 	case OpSplit:
 		return m.split(c), events
 	case OpSplitDone:
@@ -300,6 +302,7 @@ func (m *Machine) add(s *state) {
 func (m *Machine) remove(s *state) {
 	m.retireIdentity(s)
 	m.dropSnapshot(s)
+	m.dropFoldContent(s)
 	m.streams.remove(s, m.generation, m.clock)
 	tree(&m.pending).Delete(s.name)
 	m.countStored(s, -s.stored())

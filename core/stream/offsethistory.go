@@ -23,8 +23,16 @@ func (p *OffsetHistory) incarnation(id, position uint64) uint64 {
 	return id
 }
 
-// At returns the offset of a position in the stream.
+// At returns the offset of a position in the stream, or in its fold (see Info.Folded).
 func (i *Info) At(position uint64) Offset {
+	if i.Folded && position < i.Fold.At {
+		return Offset{Position: position, Incarnation: i.Fold.ID}
+	}
+	return i.Written(position)
+}
+
+// Written returns the offset of a position in the bytes that were appended, even if i describes a page of the fold.
+func (i *Info) Written(position uint64) Offset {
 	return Offset{Position: position, Incarnation: i.Past.incarnation(i.ID, position)}
 }
 
@@ -45,15 +53,18 @@ func (i *Info) Check(o Offset) error {
 // Check refuses o, for example, if a restore has lost bytes that the client had already read.
 //
 // The result is the end of the common prefix of this stream and the bytes that the client has read. If they have no
-// common prefix, or if it ends in trimmed bytes, the result is the stream's first readable offset.
+// common prefix, or if it ends in trimmed bytes, the result is the stream's Beginning.
 func (i *Info) Resume(o Offset) Offset {
 	o = i.Resolve(o)
 	for p := i.Past; p != nil; p = p.Before {
 		if p.To < o.Position && i.At(p.To).Incarnation == o.Incarnation {
-			return i.At(max(p.To, i.First))
+			if p.To < i.First {
+				break
+			}
+			return i.At(p.To)
 		}
 	}
-	return i.At(i.First)
+	return i.Beginning()
 }
 
 // MaxForkDepth bounds the length of a fork's chain of sources. A read of inherited bytes may visit every source, and
@@ -65,10 +76,10 @@ const MaxForkDepth = 256
 // It returns ErrForkDepth if the fork would have more than MaxForkDepth ancestors: its source, the source of that
 // stream, and so on. It returns ErrTrimmed in two cases:
 //   - The position is in the source's trimmed bytes.
-//   - The source is trimmed, and the position is before the position of its stream snapshot. A fork of a trimmed stream
-//     inherits that snapshot, so it must not diverge earlier.
+//   - The source is trimmed, and the position is before that of its stream snapshot or its fold. A fork of a trimmed
+//     stream inherits these, so it must not diverge earlier.
 func (c *Command) Diverge(source *Info, at uint64) error {
-	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At {
+	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At || source.NeedsFold() && at < source.Fold.At {
 		return ErrTrimmed
 	}
 	c.First = Mark{source.First, source.FirstRecord}

@@ -35,6 +35,8 @@ const (
 	OpCopy   Op = 24 // append to a fork's private copy of the bytes that it inherits from another bucket
 	OpDetach Op = 25 // make that copy, once complete, the fork's source
 
+	OpFold Op = 27 // replace or remove the fold of a State stream
+
 	OpImport         Op = 30 // create a stream that is migrated from release 0.1, with the incarnation in ID
 	OpImportProducer Op = 31 // set the state of a migrated stream's producer; with Close, remove the producer
 )
@@ -67,6 +69,7 @@ var operations = [...]properties{
 	OpDate:           {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 	OpCopy:           {2, byNode, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCopy},
 	OpDetach:         {2, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, newIncarnation, nil},
+	OpFold:           {ApplicationsLevel, byNode, reservesDisk, noQuota, checkpointed, sendOnce, newIncarnation, (*Command).validFold},
 	OpImport:         {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 	OpImportProducer: {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 }

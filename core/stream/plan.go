@@ -43,6 +43,9 @@ func (p *Plan) AtTail() bool { return p.To == p.Info.Tail }
 // (docs/internals/formats/forward.md).
 const planVersion = 1
 
+// foldedPlanVersion replaces planVersion if the stream has a fold, which then follows the Info.
+const foldedPlanVersion = 2
+
 // The forms of a span.
 const (
 	spanHot = iota
@@ -52,7 +55,11 @@ const (
 
 // AppendPlan appends the encoding of a plan to dst, including the content of its hot spans.
 func AppendPlan(dst []byte, p *Plan) []byte {
-	dst = appendInfo(append(dst, planVersion), &p.Info)
+	if f := p.Info.Fold; f != nil {
+		dst = appendFold(appendInfo(append(dst, foldedPlanVersion), &p.Info), f)
+	} else {
+		dst = appendInfo(append(dst, planVersion), &p.Info)
+	}
 	dst = binary.AppendUvarint(dst, p.From)
 	dst = binary.AppendUvarint(dst, uint64(len(p.Spans)))
 	for i := range p.Spans {
@@ -83,10 +90,13 @@ func appendSpan(dst []byte, s *Span) []byte {
 // The Info is copied, because live readers hold it for a long time, and an alias would keep all of buf in memory.
 func DecodePlan(buf []byte) (p Plan, err error) {
 	d := Decoder{buf: buf}
-	if d.byte() != planVersion {
+	version := d.byte()
+	if version != planVersion && version != foldedPlanVersion {
 		return p, fmt.Errorf("plan: %w", ErrCodec)
 	}
-	p.Info = *d.info()
+	if p.Info = *d.info(); version == foldedPlanVersion {
+		p.Info.Fold = d.fold()
+	}
 	p.Info.Name, p.Info.ContentType = Name(strings.Clone(string(p.Info.Name))), strings.Clone(p.Info.ContentType)
 	p.Info.Fork, p.Info.Snapshot = p.Info.Fork.clone(), p.Info.Snapshot.clone()
 	p.From = d.Uvarint()

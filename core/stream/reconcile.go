@@ -189,6 +189,7 @@ func (m *Machine) Tombstone(name Name, incarnation uint64) bool {
 		return false
 	}
 	s = m.mutable(s)
+	m.dropFold(s)
 	m.dropSnapshot(s)
 	s.editExtra().snapshot = nil
 	s.deleted, s.expiredAt = true, 0

@@ -59,6 +59,9 @@ type Info struct {
 	Age         int64          `json:"-"`          // edge servers only: seconds since this Info was known to be current
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
+
+	Fold   *Fold `json:"-"` // the current fold, or nil; not to be modified; not set in results and in listings of other nodes
+	Folded bool  `json:"-"` // set only in a page that begins in the fold: positions before Fold.At are then those of the fold
 }
 
 // ErrTooManyTemporaryProducers means that a stream has reached its limit of temporary producers. It wraps

@@ -42,6 +42,7 @@ func refusals() []error {
 		ErrBucketNotEmpty, ErrStaleBucket, ErrBucketFull,
 		ErrPrecondition,
 		ErrIdentity,
+		ErrStaleFold,
 	}
 }
 

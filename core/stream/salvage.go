@@ -197,7 +197,7 @@ func (v *Salvage) skip(c *Command, names []Name) {
 			v.frozen[name] = true
 		}
 	}
-	if c.Op == OpCreate && c.Index <= v.from && c.Snapshot == nil && !v.unconfirmed() {
+	if c.Op == OpCreate && c.Index <= v.from && c.Snapshot == nil && c.Fold == nil && !v.unconfirmed() {
 		switch s, ok := v.m.streams.Get(c.Name); {
 		case ok && !v.frozen[c.Name] && s.id <= v.m.lastStream: // the create found the existing stream, and allocated nothing
 			return
@@ -218,7 +218,9 @@ func (v *Salvage) skip(c *Command, names []Name) {
 func (v *Salvage) useIncarnations(c *Command, lastBefore uint64) {
 	n := uint64(1)
 	switch {
-	case c.Op == OpCreate && c.Snapshot != nil:
+	case c.Op == OpCreate && c.Snapshot != nil && c.Fold != nil:
+		n = 3
+	case c.Op == OpCreate && (c.Snapshot != nil || c.Fold != nil):
 		n = 2
 	case c.Confirm, !c.Op.allocatesIncarnation():
 		return
@@ -326,6 +328,7 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 		}
 	}
 	v.m.dropUnpaired(func(name Name) { lose("stream %q: its snapshot", name) })
+	v.m.dropUnpairedFolds(func(name Name) { lose("stream %q: the rows that only its fold had", name) })
 	if len(out.Losses) == 0 {
 		out.Repaired = v.repaired
 	}

@@ -176,7 +176,7 @@ func publishSnapshot(t testing.TB) []byte {
 }
 
 func allCommands() []Command {
-	return slices.Concat(sampleCommands(), splitCommands(), extendedCommands(), publishCommands(), conditionalCommands(), identityCommands(), datedCommands(), expireCommands())
+	return slices.Concat(sampleCommands(), splitCommands(), extendedCommands(), publishCommands(), conditionalCommands(), identityCommands(), datedCommands(), expireCommands(), foldCommands())
 }
 
 func snapshotOf(t testing.TB, m *Machine) []byte {

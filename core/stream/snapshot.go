@@ -72,10 +72,11 @@ const (
 	undividedVersion = 3
 	dividedVersion   = 4
 	leveledVersion   = 5
-	migratedVersion  = 6 // may have offsets in the format of release 0.1, which release 0.2 would format wrongly
-	level2Version    = 7 // for feature version 2; keeps release 0.2 from loading the state and applying older rules
-	localVersion     = 8 // a local snapshot, which is never sent to another node: see WriteLocal
-	level3Version    = 9 // for feature version 3; keeps release 0.3 from loading the state and applying older rules
+	migratedVersion  = 6  // may have offsets in the format of release 0.1, which release 0.2 would format wrongly
+	level2Version    = 7  // for feature version 2; keeps release 0.2 from loading the state and applying older rules
+	localVersion     = 8  // a local snapshot, which is never sent to another node: see WriteLocal
+	level3Version    = 9  // for feature version 3; keeps release 0.3 from loading the state and applying older rules
+	level4Version    = 10 // for feature version 4; may have folds
 	// maxSnapshotItem bounds the encoding of one item. Stream data is divided into items of about hotItemBytes, but an
 	// append is never divided.
 	maxSnapshotItem = 256 << 20
@@ -147,6 +148,8 @@ func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
 
 func (s *Snapshot) version() byte {
 	switch {
+	case s.level >= ApplicationsLevel:
+		return level4Version
 	case s.level >= 3:
 		return level3Version
 	case s.level >= 2:
@@ -269,8 +272,8 @@ func readHeader(r io.Reader) (version byte, err error) {
 	if !bytes.HasPrefix(header, []byte(snapshotMagic)) {
 		return 0, fmt.Errorf("snapshot header: %w", ErrCodec)
 	}
-	if version = header[len(snapshotMagic)]; version < undividedVersion || version > level3Version {
-		return 0, fmt.Errorf("snapshot has version %d, and this program reads versions %d to %d: %w", version, undividedVersion, level3Version, ErrCodec)
+	if version = header[len(snapshotMagic)]; version < undividedVersion || version > level4Version {
+		return 0, fmt.Errorf("snapshot has version %d, and this program reads versions %d to %d: %w", version, undividedVersion, level4Version, ErrCodec)
 	}
 	return version, nil
 }

@@ -160,9 +160,10 @@ func (s *state) readable(now int64) error {
 	return nil
 }
 
-// infoPointer returns a pointer to the stream's Info, for use in a Result.
+// infoPointer returns a pointer to the stream's Info, for use in a Result. The encoding of a Result has no fold.
 func (s *state) infoPointer() *Info {
 	info := s.info()
+	info.Fold = nil
 	return &info
 }
 
@@ -173,7 +174,7 @@ func (s *state) info() Info {
 		Base: s.base(), Tail: s.tail, Closed: s.closed, Created: s.created,
 		Expiry: s.expiry, Past: s.history, Fork: s.fork,
 		Counted: s.counted, Records: s.records, Digest: s.digest,
-		First: extra.first.Position, FirstRecord: extra.first.Records, Snapshot: extra.snapshot,
+		First: extra.first.Position, FirstRecord: extra.first.Records, Snapshot: extra.snapshot, Fold: extra.fold,
 		StoredIdentity: extra.identity,
 	}
 }
@@ -185,6 +186,7 @@ type extraFields struct {
 	first    Mark       // the first byte that clients may read
 	start    Mark       // the first byte still stored; less than the field first while forks keep trimmed bytes
 	snapshot *Published // the current stream snapshot, or nil
+	fold     *Fold      // the current fold, or nil
 
 	identity   string // empty if the identity is derived from the name and creation time
 	attributes string

@@ -19,6 +19,7 @@ const (
 	flagAttributes = 512
 	flagDates      = 1024
 	flagIdentity   = 2048
+	flagFold       = 4096
 )
 
 func (s *state) flags() (f uint64) {
@@ -28,6 +29,7 @@ func (s *state) flags() (f uint64) {
 	extra := s.readExtra()
 	f |= flagIf(extra.first.Position > 0, flagTrimmed) | flagIf(extra.snapshot != nil, flagPublished)
 	f |= flagIf(len(extra.dates) > 0, flagDates) | flagIf(extra.identity != "", flagIdentity)
+	f |= flagIf(extra.fold != nil, flagFold)
 	return f | flagIf(s.pending, flagPending) | flagIf(s.fork != nil, flagFork)
 }
 
@@ -68,7 +70,11 @@ func (s *state) append(dst []byte) []byte {
 	if s.attributes() != "" {
 		dst = appendBytes(dst, s.attributes())
 	}
-	return s.appendDates(dst)
+	dst = s.appendDates(dst)
+	if f := s.readExtra().fold; f != nil {
+		dst = appendFold(dst, f)
+	}
+	return dst
 }
 
 func (s *state) appendLists(dst []byte) []byte {
@@ -189,6 +195,9 @@ func (d *Decoder) state(types *mediaTypes) *state {
 	if flags&flagDates != 0 {
 		s.decodeDates(d)
 	}
+	if flags&flagFold != 0 {
+		s.editExtra().fold = d.fold()
+	}
 	if !s.valid() {
 		d.Fail()
 	}
@@ -225,7 +234,8 @@ func (s *state) valid() bool {
 	}
 	extra := s.readExtra()
 	return at <= s.tail && s.tail <= MaxOffset && (s.fork != nil || !s.pending) &&
-		extra.start.Position <= extra.first.Position && extra.first.Position <= s.tail
+		extra.start.Position <= extra.first.Position && extra.first.Position <= s.tail &&
+		(!extra.fold.HasContent() || extra.first.Position <= extra.fold.At && extra.fold.At <= s.tail)
 }
 
 func (s *state) decodeCold(d *Decoder) {

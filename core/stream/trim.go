@@ -6,7 +6,9 @@ import "slices"
 // requested it:
 //   - A client may trim only up to the position of the stream snapshot (see Published). Without one, it cannot trim.
 //   - The server trims automatically to enforce a bucket's retention settings, and needs no snapshot for that. If the
-//     stream has a snapshot, such a trim stops at the snapshot's position.
+//     stream has a snapshot, such a trim stops at the snapshot's position. It also stops at that of a fold.
+//
+// A client's trim removes the fold, which would keep some of the trimmed messages. The snapshot takes its place.
 func (m *Machine) trim(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
 	if err != nil {
@@ -19,6 +21,9 @@ func (m *Machine) trim(c *Command) Result {
 	if covered := extra.snapshot; c.Automatic && covered != nil && covered.At < to.Position {
 		to = Mark{covered.At, covered.Records}
 	}
+	if f := extra.fold; c.Automatic && f != nil && f.At < to.Position {
+		to = Mark{f.At, f.Records}
+	}
 	switch at := to.Position; {
 	case s.id != c.ID:
 		err = ErrForeignOffset
@@ -30,7 +35,12 @@ func (m *Machine) trim(c *Command) Result {
 		err = ErrNoSnapshot
 	case !c.Automatic && at < extra.first.Position:
 		err = ErrRetention
+	case c.Fold != nil && extra.fold == nil:
+		err = ErrStaleFold
 	case at > extra.first.Position:
+		if !c.Automatic {
+			m.dropFold(s)
+		}
 		s.editExtra().first = to
 		s.extra.forgetDates()
 		m.discard(s)

@@ -202,7 +202,7 @@ func (m *Machine) List(prefix string, startName Name, now int64, maxEntries int)
 // listed returns the Info with which a stream appears in a listing. visible is false if clients cannot see the stream
 // at now.
 func (s *state) listed(now int64) (info Info, visible bool) {
-	if s.absent || s.name.IsSnapshot() || s.readable(now) != nil {
+	if s.absent || s.name.isInternal() || s.readable(now) != nil {
 		return info, false
 	}
 	info = s.info()

@@ -14,12 +14,12 @@ import (
 	"ursula/core/stream"
 )
 
-// MaxBytes limits the data of a new fork in a cluster, including the stream snapshot that it inherits. Nodes cannot send
-// each other more.
+// MaxBytes limits the data of a new fork in a cluster, including the stream snapshot and the fold that it inherits.
+// Nodes cannot send each other more.
 const MaxBytes = 47 << 20
 
-// ErrSourceChanged says that the source was trimmed, or got another snapshot, while the fork was being created. A retry
-// starts from what the source has then.
+// ErrSourceChanged says that the source was trimmed, or got another snapshot or fold, while the fork was being created.
+// A retry starts from what the source has then.
 var ErrSourceChanged = fmt.Errorf("%w: the source of the fork was cut meanwhile", store.ErrUnavailable)
 
 // Resolver completes the command that creates a fork with what depends on the source.
@@ -30,7 +30,7 @@ type Resolver struct {
 }
 
 // Resolve completes c, unless it creates no fork or the name is taken, so that it can only confirm a stream. It returns the
-// size of the inherited snapshot, which stays reserved in Memory until the caller releases it.
+// size of the inherited snapshot and fold, which stays reserved in Memory until the caller releases it.
 func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int64, err error) {
 	if c.Fork == nil {
 		return 0, nil
@@ -41,11 +41,20 @@ func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int6
 	case !errors.Is(err, stream.ErrNotFound):
 		return 0, err
 	}
+	c.InheritFold(nil, nil) // that of an earlier attempt
 	source, err := r.followSource(ctx, c)
 	if err != nil {
 		return 0, err
 	}
-	return r.InheritSnapshot(ctx, c, &source)
+	if reserved, err = r.InheritSnapshot(ctx, c, &source); err != nil {
+		return 0, err
+	}
+	fold, err := r.inheritFold(ctx, c, &source)
+	if err != nil {
+		r.Memory.Release(reserved)
+		return 0, err
+	}
+	return reserved + fold, nil
 }
 
 // followSource fills in what depends on the source: the content type, the
@@ -131,35 +140,57 @@ func (r Resolver) InheritSnapshot(ctx context.Context, c *stream.Command, source
 	if p == nil {
 		return 0, nil
 	}
-	if r.Clustered && p.Size+uint64(len(c.Data)) > MaxBytes {
-		return 0, stream.ErrForkSize
+	content, err := r.reserveAndRead(ctx, c, source.Name.Snapshot(), p.ID, p.Size)
+	if err != nil {
+		return 0, err
 	}
-	size = int64(p.Size)
-	if err := r.Memory.Reserve(size); err != nil {
-		return 0, replica.Unavailable(err)
+	c.Inherit(p, content)
+	return int64(p.Size), nil
+}
+
+// inheritFold gives a fork the fold of its source, if the bytes before it may be gone. It returns the bytes that it has
+// reserved.
+func (r Resolver) inheritFold(ctx context.Context, c *stream.Command, source *stream.Info) (size int64, err error) {
+	if !source.NeedsFold() {
+		return 0, nil
 	}
-	content, err := r.readSnapshot(ctx, source.Name, p)
+	f := source.Fold
+	content, err := r.reserveAndRead(ctx, c, source.Name.Fold(), f.ID, f.Size)
+	if err != nil {
+		return 0, err
+	}
+	c.InheritFold(f, content)
+	return int64(f.Size), nil
+}
+
+// reserveAndRead returns the content of an internal stream that c is to carry. Its size stays reserved unless there is an error.
+func (r Resolver) reserveAndRead(ctx context.Context, c *stream.Command, name stream.Name, id, size uint64) ([]byte, error) {
+	if r.Clustered && size+uint64(len(c.Data)) > MaxBytes {
+		return nil, stream.ErrForkSize
+	}
+	if err := r.Memory.Reserve(int64(size)); err != nil {
+		return nil, replica.Unavailable(err)
+	}
+	content, err := r.readInternal(ctx, name, id, size)
 	if errors.Is(err, stream.ErrNotFound) {
 		err = ErrSourceChanged
 	}
 	if err != nil {
-		r.Memory.Release(size)
-		return 0, err
+		r.Memory.Release(int64(size))
 	}
-	c.Inherit(p, content)
-	return size, nil
+	return content, err
 }
 
-func (r Resolver) readSnapshot(ctx context.Context, name stream.Name, p *stream.Published) ([]byte, error) {
-	page, err := r.Streams.Read(ctx, name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
+func (r Resolver) readInternal(ctx context.Context, name stream.Name, id, size uint64) ([]byte, error) {
+	page, err := r.Streams.Read(ctx, name, store.ReadRequest{Max: stream.MaxOffset})
 	if err != nil {
 		return nil, err
 	}
 	defer page.Release()
-	if page.Info.ID != p.ID {
+	if page.Info.ID != id {
 		return nil, stream.ErrNotFound // another one took its place
 	}
-	content := make([]byte, 0, p.Size)
+	content := make([]byte, 0, size)
 	for err = page.Advance(ctx); err == nil; err = page.Advance(ctx) {
 		content = append(content, bytes.Join(page.Parts, nil)...)
 	}

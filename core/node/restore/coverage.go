@@ -38,6 +38,9 @@ func (c *coverage) check() (lacking []error, _ error) {
 			if snapshot := info.Snapshot; err == nil && snapshot != nil {
 				err = c.covers(info.Name.Snapshot(), snapshot.ID, 0, snapshot.Size)
 			}
+			if f := info.Fold; err == nil && f.HasContent() {
+				err = c.covers(info.Name.Fold(), f.ID, 0, f.Size)
+			}
 			switch {
 			case err == nil:
 			case len(lacking) < maxListed:

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"ursula/core/replication/group"
@@ -9,7 +10,7 @@ import (
 )
 
 // ForEarlierEdges returns a variant of s that serves edges (servers without replicas) of releases 0.2 and 0.3. Those
-// edges cannot decode the StoredIdentity field of a stream, so this server omits the field from results and plans.
+// edges cannot decode the StoredIdentity and the Fold of a stream, so this server omits them from results and plans.
 //
 // Normally, a node does not use a new field until the feature version shows that all members support it. That does not
 // protect edges. They are not members, so the feature version can rise while old edges are still running.
@@ -36,10 +37,17 @@ func (n forEarlierEdges) DriveHere(ctx context.Context, name stream.Name, f *str
 	return withoutIdentities(r), err
 }
 
+// errNeedsFold refuses to describe a stream to an earlier edge. It asks for that before it reads a trimmed stream from the
+// start, or forks it, and would then leave out the rows that only the fold has.
+var errNeedsFold = errors.New("the stream is compacted and trimmed, which needs a newer edge")
+
 // PlanHere implements Node.
 func (n forEarlierEdges) PlanHere(ctx context.Context, id uint32, q *Query) (stream.Plan, error) {
 	plan, err := n.Node.PlanHere(ctx, id, q)
-	plan.Info.StoredIdentity = ""
+	if q.Max == 0 && plan.Info.NeedsFold() {
+		return stream.Plan{}, errNeedsFold
+	}
+	plan.Info.StoredIdentity, plan.Info.Fold = "", nil
 	return plan, err
 }
 
