@@ -30,6 +30,7 @@ import (
 	"ursula/core/routing"
 	"ursula/core/storage/datadir"
 	"ursula/core/store"
+	"ursula/core/store/folded"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )
@@ -58,6 +59,7 @@ type Node struct {
 	buckets   buckets.Service
 	policy    *buckets.Policy
 	retention buckets.Retention
+	folder    *buckets.Folder
 	splitter  *routing.Splitter
 	responder *responder
 	host      *Host
@@ -224,7 +226,7 @@ func (n *Node) wireStreams() {
 	admitter := &admitter{proposer: n.proposer, memory: n.memory, expiry: n.expiry}
 	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
 	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter}
-	n.Reader, n.Seeker, n.Writer = n.reader, n.reader, n.writer
+	n.Reader, n.Seeker, n.Writer = folded.Reader{Reader: n.reader}, n.reader, n.writer
 }
 
 func (n *Node) wireBuckets(nodeID string) {
@@ -241,8 +243,13 @@ func (n *Node) wireBuckets(nodeID string) {
 		local.Leftovers = buckets.Leftovers{Groups: n.groups, Proposer: n.proposer, Forks: n.forks, Logger: o.Logger}
 		n.buckets = local
 	}
+	n.folder = buckets.NewFolder(buckets.FolderOptions{
+		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Pages: n.reader.Pages, Memory: n.memory,
+		Outdated: n.store.outdated, Logger: o.Logger,
+	})
 	n.retention = buckets.Retention{
-		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Trim: n.writer.trim, Outdated: n.store.outdated, Logger: o.Logger,
+		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Folder: n.folder, Trim: n.writer.trim,
+		Outdated: n.store.outdated, Logger: o.Logger,
 	}
 	n.proposer.policy, n.writer.buckets = n.policy, n.buckets
 }
@@ -250,7 +257,10 @@ func (n *Node) wireBuckets(nodeID string) {
 // wireHost builds the parts that open, observe and split replicas.
 func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 	o := &n.options
-	events := &notifier{o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry, rerouted: dirty.NewSet[uint32]()}
+	events := &notifier{
+		o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry,
+		rerouted: dirty.NewSet[uint32](),
+	}
 	n.host = &Host{
 		o: o, directory: n.directory, id: id, groups: n.groups, slots: slots, journal: n.journal, store: n.store,
 		proposer: n.proposer, indexer: n.indexer, notifier: events, workers: &n.workers, counts: &n.counts,
@@ -268,7 +278,7 @@ func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 func (n *Node) startWorkers() {
 	workers := []func(context.Context){
 		n.store.flusher.Run, n.expiry.run, n.forks.Run, n.host.notifier.run, n.splitter.Run,
-		n.policy.Follow, n.policy.CountUsage, n.retention.Run,
+		n.policy.Follow, n.policy.CountUsage, n.retention.Run, n.folder.Run,
 	}
 	if guard := n.store.guard; guard != nil {
 		workers = append(workers, func(ctx context.Context) { guard.Run(ctx, n.store.Heartbeat.Run) })

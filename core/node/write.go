@@ -106,7 +106,7 @@ func (w *writer) Delete(ctx context.Context, name stream.Name) error {
 }
 
 // trim trims a stream at the first message boundary that is not before a position, without a snapshot of what is lost.
-// The newest message stays if the position is inside it. A stream with a snapshot is trimmed at most up to that.
+// The newest message stays if the position is inside it. A stream with a snapshot or a fold is trimmed at most up to that.
 func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error {
 	at, err := w.reader.boundary(ctx, info, from)
 	for back := info.Tail - from; err == nil && at == info.Tail && from < info.Tail; back *= 2 {
@@ -116,7 +116,7 @@ func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error
 	if err != nil || at <= info.First {
 		return err
 	}
-	_, err = w.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: at, Automatic: true})
+	_, err = w.Change(ctx, &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: at, Automatic: true, Fold: info.Fold})
 	return err
 }
 

@@ -25,6 +25,7 @@ type Retention struct {
 	Groups   *replica.Set
 	Proposer Proposer
 	Policy   *Policy
+	Folder   *Folder
 	// Trim trims a stream at the first message boundary that is not before a position.
 	Trim func(ctx context.Context, info *stream.Info, before uint64) error
 	// Outdated is told of a stream whose start readers of the object store must no longer take from there.
@@ -108,15 +109,24 @@ func (r Retention) trimStreams(ctx context.Context, g *replica.Group, streams []
 				err = r.Proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpDate, Name: streams[i].Name, ID: streams[i].ID})
 			}
 			if cut && err == nil {
+				before, err = r.Folder.BeforeTrim(ctx, g, &streams[i], bool(s.CompactState), before)
+			}
+			if cut && err == nil && before > streams[i].First {
 				err = r.trim(ctx, g, &streams[i], before)
 			}
-			if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) || errors.Is(err, stream.ErrForeignOffset) {
-				return nil // it was deleted meanwhile
+			if changedMeanwhile(err) {
+				return nil
 			}
 			return err
 		})
 	}
 	return all.Wait()
+}
+
+// changedMeanwhile reports whether background work has failed because its stream was deleted, trimmed or folded.
+func changedMeanwhile(err error) bool {
+	return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) || errors.Is(err, stream.ErrForeignOffset) ||
+		errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrStaleFold)
 }
 
 // trim trims a stream for its bucket's settings. Readers of the object store are told about the first trim and about

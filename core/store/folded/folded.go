@@ -1,0 +1,110 @@
+// Package folded gives new readers of a State stream its fold in place of the messages that it replaces.
+//
+// A fold is never longer than those messages, so it takes the last positions before the rest of the stream, with the
+// incarnation of its own internal stream. A page therefore is a range of positions as always, and an offset inside a fold is
+// foreign to any other fold.
+//
+// The package does not know how folds are made, or any settings. Nodes and readers of the object store both use it.
+package folded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Reader adds folds to a store.Reader of the bytes that were appended. A read from the start, or from an offset of the current
+// fold, returns a page that begins in the fold and continues after it. Other reads are unchanged.
+//
+// A page has all the rest of the fold, however large, unless the request is Limited: the fold may be replaced before the next
+// read.
+type Reader struct{ store.Reader }
+
+// tries limits how often a read starts over because the fold was replaced meanwhile.
+const tries = 5
+
+var errReplaced = fmt.Errorf("%w: the stream was compacted during the read", store.ErrUnavailable)
+
+// Read implements store.Reader.
+func (r Reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	for range tries {
+		page, err := r.Reader.Read(ctx, name, q)
+		var info stream.Info
+		switch {
+		case err == nil && q.Earliest && page.Info.Fold.HasContent():
+			info = page.Info
+			page.Release()
+		case err == nil, !errors.Is(err, stream.ErrTrimmed) && !errors.Is(err, stream.ErrForeignOffset):
+			return page, err
+		default:
+			var failed error
+			if info, failed = r.Head(ctx, name); errors.Is(failed, store.ErrUnavailable) {
+				return nil, failed
+			}
+			if failed != nil || !info.InFold(q.From) && !(q.Earliest && info.Fold.HasContent()) {
+				return nil, err
+			}
+		}
+		if page, err = r.readFold(ctx, info, q); err != errReplaced {
+			return page, err
+		}
+	}
+	return nil, errReplaced
+}
+
+// readFold returns a page that begins in the fold that info describes.
+func (r Reader) readFold(ctx context.Context, info stream.Info, q store.ReadRequest) (*store.Page, error) {
+	f := info.Fold
+	from := max(q.From.Position, f.Start())
+	part := store.ReadRequest{From: stream.Offset{Position: from - f.Start(), Incarnation: f.ID}, Max: q.Max, Limited: q.Limited}
+	if !q.Limited {
+		part.Max = stream.MaxOffset
+	}
+	rows, err := r.part(ctx, info.Name.Fold(), f.ID, part)
+	if err != nil {
+		return nil, err
+	}
+	var rest *store.Page
+	next := f.Start() + rows.Next
+	if continues(&info, rows) {
+		room := q.Max - min(q.Max, next-from)
+		q.From, q.Earliest, q.Max, q.Since = info.At(f.At), false, max(room, 1), time.Time{}
+		if rest, err = r.part(ctx, info.Name, info.ID, q); err != nil {
+			rows.Release()
+			return nil, err
+		}
+		if info = rest.Info; rows.AtTail && rest.Next-rest.From <= room {
+			next = rest.Next
+		}
+	}
+	info.Fold, info.Folded = f, true
+	return store.Join(info, rows, f.Start(), rest, next), nil
+}
+
+// continues reports whether the stream itself must be read after a page of its fold. Such a read also finds the present tail,
+// and renews a TTL. An old description comes from the object store, which cannot read at the tail of an open stream.
+func continues(info *stream.Info, rows *store.Page) bool {
+	if info.Age > 0 && info.Fold.At == info.Tail {
+		return false
+	}
+	return rows.AtTail || info.Expiry.TTL >= 0
+}
+
+// part reads from one incarnation. It returns errReplaced if that no longer has the bytes.
+func (r Reader) part(ctx context.Context, name stream.Name, id uint64, q store.ReadRequest) (*store.Page, error) {
+	page, err := r.Reader.Read(ctx, name, q)
+	for _, gone := range []error{stream.ErrNotFound, stream.ErrTrimmed, stream.ErrForeignOffset} {
+		if errors.Is(err, gone) {
+			return nil, errReplaced
+		}
+	}
+	if err == nil && page.Info.ID != id {
+		page.Release()
+		return nil, errReplaced
+	}
+	return page, err
+}

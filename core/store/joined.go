@@ -1,0 +1,55 @@
+package store
+
+import (
+	"context"
+	"io"
+
+	"ursula/core/stream"
+)
+
+// Join returns a page of info that has the bytes of head, a page of another stream, with shift added to their positions. It
+// ends at next. After the end of that stream it goes on with rest, which may be nil if the page ends before.
+//
+// Neither page may have been advanced. The result releases both with itself.
+func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64) *Page {
+	from := shift + head.From
+	return &Page{
+		Info: info, From: from, Next: next, AtTail: next == info.Tail,
+		rest: joined{head, rest, shift}, at: from, behind: head.behind,
+	}
+}
+
+// joined is the Source of a result of Join.
+type joined struct {
+	head, rest *Page
+	shift      uint64
+}
+
+// Fetch implements Source.
+func (j joined) Fetch(ctx context.Context, from, to uint64) (Piece, error) {
+	if end := j.shift + j.head.Info.Tail; from < end {
+		return j.head.fetch(ctx, from-j.shift, min(to, end)-j.shift)
+	}
+	return j.rest.fetch(ctx, from, to)
+}
+
+// Close implements Source.
+func (j joined) Close() {
+	j.head.Release()
+	j.rest.Release()
+}
+
+// fetch is Source.Fetch for a page that is never advanced.
+func (p *Page) fetch(ctx context.Context, from, to uint64) (piece Piece, err error) {
+	switch {
+	case p != nil && p.From <= from && from < p.From+p.first.Size():
+		look(func(_ uint64, part []byte) bool {
+			piece.Parts = append(piece.Parts, part)
+			return true
+		}).at(p.first.Parts, p.From, from, to)
+		return piece, nil
+	case p == nil || p.rest == nil:
+		return piece, io.ErrUnexpectedEOF
+	}
+	return p.rest.Fetch(ctx, from, to)
+}
