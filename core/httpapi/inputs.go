@@ -35,10 +35,11 @@ type input struct {
 const (
 	streamReads  = readStream | headStream
 	streamWrites = createStream | appendStream | deleteStream
-	writes       = streamWrites | postBatch | postTransaction | putAttributes | putSnapshot | putRetention | changeBucket | deleteBucket | changeControl
-	lists        = getList | getStreams
-	wholeReads   = getAttributes | getBootstrap | getBucket | lists | getControl
-	handleUses   = streamReads | appendStream | deleteStream
+	writes       = streamWrites | postBatch | postTransaction | putAttributes | putSnapshot | deleteSnapshot | putRetention |
+		changeBucket | deleteBucket | changeControl | followList
+	lists      = getList | getStreams
+	wholeReads = getAttributes | getBootstrap | getBucket | lists | getControl
+	handleUses = streamReads | appendStream | deleteStream
 )
 
 const (
