@@ -42,6 +42,7 @@ type Command struct {
 	SeqSpan     uint64   // the append uses the sequence numbers from Producer.Seq-SeqSpan to Producer.Seq
 	Limits      Limits
 	Close       bool
+	Idempotent  bool // readers ignore a repetition of Data, so the append may be resent; not encoded
 
 	// Create only.
 	Confirm bool // set once --max-streams is reached: the create may match an existing stream, but not add one
@@ -111,13 +112,13 @@ func (c *Command) Level() uint64 {
 }
 
 // Resendable reports whether the command may be proposed again after an unknown outcome. That is so in two cases:
-//   - Applying the operation twice is harmless.
+//   - Applying the operation, or appending this data, twice is harmless.
 //   - Each append in the command names a producer, so the state machine recognises a repeat by its sequence number.
 func (c *Command) Resendable() bool {
 	if len(c.Appends) > 0 {
 		return !slices.ContainsFunc(c.Appends, func(a Command) bool { return a.Producer.ID == "" })
 	}
-	return c.Producer.ID != "" || c.Op.properties().resend == resendable
+	return c.Producer.ID != "" || c.Idempotent || c.Op.properties().resend == resendable
 }
 
 // validate returns an error if the operation is unknown, or the command lacks fields that the operation needs.

@@ -76,14 +76,14 @@ func (h *hasher) digest(from uint64) *Digest {
 	return d
 }
 
-// writeLines hashes stored JSON messages, omitting the comma after each.
+// writeLines hashes stored JSON messages, omitting the mark and the comma after each.
 func (h *hasher) writeLines(stored []byte) {
 	for len(stored) > 0 {
 		end := bytes.IndexByte(stored, '\n')
 		if end < 0 {
 			end = len(stored) - 1
 		}
-		h.Write(bytes.TrimSuffix(stored[:end], []byte{','}))
+		h.Write(trimSeparator(stored[:end]))
 		h.Write(stored[end : end+1])
 		stored = stored[end+1:]
 	}

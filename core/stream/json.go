@@ -55,11 +55,11 @@ func AppendMessageEnds(dst []uint64, at uint64, stored []byte) []uint64 {
 	return dst
 }
 
-// AppendLines converts stored messages to NDJSON by dropping the comma after each, and appends them to dst. The input
-// may begin and end inside a message, but not between a message's comma and its newline.
+// AppendLines converts stored messages to NDJSON by dropping the mark and the comma after each, and appends them to
+// dst. The input may begin and end inside a message, but not inside a separator.
 func AppendLines(dst, stored []byte) []byte {
 	for i := bytes.IndexByte(stored, '\n'); i >= 0; i = bytes.IndexByte(stored, '\n') {
-		dst = append(append(dst, bytes.TrimSuffix(stored[:i], []byte{','})...), '\n')
+		dst = append(append(dst, trimSeparator(stored[:i])...), '\n')
 		stored = stored[i+1:]
 	}
 	return append(dst, stored...)

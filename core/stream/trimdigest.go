@@ -41,7 +41,16 @@ func (s *state) clearFrom() uint64 {
 // digestHasTrimmed reports whether the partial block that the digest buffers contains trimmed bytes. A trim must erase
 // those bytes: see trimDigest.
 func (s *state) digestHasTrimmed() bool {
-	return s.extra != nil && s.clearFrom() < s.extra.first.Position
+	return s.extra != nil && s.clearBefore(s.extra.first)
+}
+
+// clearBefore reports whether the digest holds bytes from before a mark in clear text. It counts JSON messages where it can,
+// because the digest lacks their marks (see MarkAppend), so that clearFrom may be too high.
+func (s *state) clearBefore(m Mark) bool {
+	if s.counted && s.digest != nil {
+		return s.records-CountRecords(s.digest.clear(true)) < m.Records && s.clearFrom() < s.tail
+	}
+	return s.clearFrom() < m.Position
 }
 
 // trimDigest erases trimmed bytes from a stream's digest. SHA-256 buffers its last partial block in clear text, so
@@ -51,9 +60,12 @@ func (m *Machine) trimDigest(s *state) {
 	if m.level < DigestRestartLevel || !s.digestHasTrimmed() {
 		return
 	}
-	first, stored := s.extra.first.Position, s.digest.clear(s.media.json)
-	retained := stored[uint64(len(stored))-(s.tail-first):]
-	s.digest = newDigest(first).extend(m.hasher(), retained, s.media.json)
+	first, stored := s.extra.first, s.digest.clear(s.media.json)
+	trimmed := len(stored) - int(s.tail-first.Position)
+	if s.counted {
+		trimmed, _ = SkipJSON(stored, CountRecords(stored)-(s.records-first.Records))
+	}
+	s.digest = newDigest(first.Position).extend(m.hasher(), stored[trimmed:], s.media.json)
 }
 
 // EachTrimmedDigest finds the visible streams whose digest still contains trimmed bytes. SHA-256 buffers its last
@@ -82,5 +94,9 @@ func (s *Snapshot) EachTrimmedDigest(visit func(*Command) bool) error {
 // Err whenever it is false.
 func (s *Snapshot) DigestIsNeeded(e Entry) bool {
 	from := e.state.clearFrom()
-	return from == e.state.tail || s.Needs(e.state.name, e.state.id, from)
+	if from == e.state.tail {
+		return true
+	}
+	now, ok := s.streams.Get(e.state.name)
+	return ok && now.id == e.state.id && !e.state.clearBefore(now.readExtra().start)
 }

@@ -1,0 +1,107 @@
+package stream
+
+import (
+	"bytes"
+	"slices"
+
+	"ursula/core/stream/message"
+)
+
+// A bucket with the setting message_offsets tells readers where each message's append ends. For that, the messages of an
+// append are marked, except the last: they end with continuedEnd instead of messageEnd. An unmarked message counts as the
+// end of an append, so messages from before the setting have an offset too.
+//
+// The mark is stored with the message, so it follows the bytes into forks, cold objects and restores. It is white space,
+// so a page with marks is still a JSON array.
+const continuedEnd = " " + messageEnd
+
+// MarkAppend marks the stored messages in data[from:] as one append, and returns the extended data. It leaves an append
+// unchanged if that cannot have a State message.
+func MarkAppend(data []byte, from int) []byte {
+	marks := int(CountRecords(data[from:])) - 1
+	if marks < 1 || !bytes.Contains(data[from:], []byte(`"headers"`)) && !bytes.Contains(data[from:], []byte(`\u00`)) {
+		return data
+	}
+	end := len(data)
+	data = slices.Grow(data, marks)[:end+marks]
+	for ; marks > 0; marks-- { // move the messages to the right, each with the separator before it
+		start := bytes.LastIndexByte(data[:end-1], '\n') + 1 - len(messageEnd)
+		copy(data[start+marks:], data[start:end])
+		data[start+marks-1], end = ' ', start
+	}
+	return data
+}
+
+// CutMessage splits whole stored messages into the first one, without its mark and separator, and the rest.
+func CutMessage(stored []byte) (first, rest []byte) {
+	first, rest, _ = bytes.Cut(stored, []byte{'\n'})
+	return trimSeparator(first), rest
+}
+
+// trimSeparator removes the mark and the comma from a stored message without its newline.
+func trimSeparator(line []byte) []byte {
+	return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte{','}), []byte{' '})
+}
+
+// SeparatorBytes is the length of the longest separator after a stored message.
+const SeparatorBytes = len(continuedEnd)
+
+// FirstAppend returns the length of stored JSON up to the first end of an append, or 0 if it has none. It ignores ends
+// within the first skip bytes. To tell whether a message is marked, it needs the last SeparatorBytes of the message.
+func FirstAppend(stored []byte, skip int) int {
+	for end := skip; ; {
+		n := bytes.IndexByte(stored[end:], '\n')
+		if n < 0 {
+			return 0
+		}
+		if end += n + 1; !bytes.HasSuffix(stored[:end], []byte(continuedEnd)) {
+			return end
+		}
+	}
+}
+
+// NextDivergence returns the first position after the given one at which the stream or one of its sources was forked, or at
+// which it was restored. Without one, it returns MaxOffset. An append ends there even if its last message is marked,
+// because the following bytes are of another append.
+func (i *Info) NextDivergence(after uint64) uint64 {
+	next := uint64(MaxOffset)
+	for p := i.Past; p != nil && p.To > after; p = p.Before {
+		next = p.To
+	}
+	if i.Base > after { // a fork with legacy offsets has no history
+		next = min(next, i.Base)
+	}
+	return next
+}
+
+// AppendWithOffsets appends whole stored messages to dst, without marks. It sets headers.offset of each State message to
+// the end of its append. The messages begin at position at. If the last of them does not end its append, lastEnd is where
+// that ends; otherwise it may be 0.
+func (i *Info) AppendWithOffsets(dst, stored []byte, at, lastEnd uint64) []byte {
+	var token [tokenLength]byte
+	for len(stored) > 0 {
+		divergence := i.NextDivergence(at)
+		one := stored[:min(uint64(len(stored)), divergence-at)]
+		if n := FirstAppend(one, 0); n > 0 {
+			one = one[:n]
+		}
+		stored, at = stored[len(one):], at+uint64(len(one))
+		end := at
+		if len(stored) == 0 {
+			end = max(at, lastEnd)
+		}
+		offset := i.At(end).AppendTo(token[:0])
+		for len(one) > 0 {
+			var m []byte
+			m, one = CutMessage(one)
+			dst = append(message.AppendWithOffset(dst, m, offset), messageEnd...)
+		}
+	}
+	return dst
+}
+
+// WithOffsets is Info.AppendWithOffsets for the data of an event. incarnation is that of the stream's new offsets.
+func (e *Event) WithOffsets(incarnation uint64) []byte {
+	info := Info{ID: incarnation}
+	return info.AppendWithOffsets(make([]byte, 0, len(e.Data)+len(e.Data)/2+2*tokenLength), e.Data, e.From, 0)
+}
