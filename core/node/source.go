@@ -61,6 +61,12 @@ func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error
 	return piece, replica.Unavailable(err)
 }
 
+// AppendEnd implements store.AppendEnds.
+func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error) {
+	end, err := s.pages.RecordEnd(ctx, page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to})
+	return end, replica.Unavailable(err)
+}
+
 func (s *source) group() *replica.Group {
 	return s.reader.groups.At(s.reader.groups.CurrentGroup(s.info.Name))
 }

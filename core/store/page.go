@@ -78,6 +78,11 @@ type Page struct {
 	AtTail bool // Next is Info.Tail
 	Piece       // the current one; empty before the first Advance
 
+	Offsets   bool   // readers get headers.offset in State messages (see UseOffsets)
+	appendEnd uint64 // with Offsets: of the append that has the last message
+
+	lead lead
+
 	first Piece  // if it is loaded already
 	rest  Source // of the other pieces; nil without any
 	at    uint64 // end of the current piece
@@ -123,6 +128,9 @@ func NewPage(ctx context.Context, info stream.Info, from uint64, first Piece, re
 func (p *Page) Advance(ctx context.Context) (err error) {
 	p.Piece.Release()
 	switch {
+	case p.lead.pending():
+		p.Piece, err = p.lead.next(ctx)
+		return err
 	case p.at == p.Next:
 		return io.EOF
 	case p.first.Parts != nil:
@@ -153,7 +161,7 @@ func (p *Page) begin(first *Piece) error {
 }
 
 // Last reports whether the current piece is the last one.
-func (p *Page) Last() bool { return p.at == p.Next }
+func (p *Page) Last() bool { return p.at == p.Next && !p.lead.pending() }
 
 // Remaining returns the number of bytes after the current piece.
 func (p *Page) Remaining() uint64 { return p.Next - p.at }
@@ -172,6 +180,7 @@ func (p *Page) Release() {
 		return
 	}
 	p.Piece.Release()
+	p.lead.content.Release()
 	if p.rest != nil {
 		p.rest.Close()
 		p.rest = nil

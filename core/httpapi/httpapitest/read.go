@@ -105,5 +105,13 @@ func (f *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error
 	return piece, err
 }
 
+// AppendEnd implements store.AppendEnds.
+func (f *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error) {
+	f.store.mu.Lock()
+	defer f.store.mu.Unlock()
+	pages := page.Reader{Planner: planner{f.store.machine}}
+	return pages.RecordEnd(ctx, page.Range{Name: f.info.Name, ID: f.info.ID, From: from, To: to})
+}
+
 // Close implements store.Source.
 func (f *source) Close() { f.store.sources.Add(-1) }
