@@ -251,7 +251,7 @@ func (n *Node) wireBuckets(nodeID string) {
 		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Folder: n.folder, Trim: n.writer.trim,
 		Outdated: n.store.outdated, Logger: o.Logger,
 	}
-	n.proposer.policy, n.writer.buckets = n.policy, n.buckets
+	n.proposer.policy, n.writer.buckets, n.store.Heartbeat.Buckets = n.policy, n.buckets, n.policy.Reading
 }
 
 // wireHost builds the parts that open, observe and split replicas.

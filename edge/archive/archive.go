@@ -137,6 +137,12 @@ func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error
 	return piece, unavailable(err)
 }
 
+// AppendEnd implements store.AppendEnds.
+func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error) {
+	end, err := s.pages.RecordEnd(ctx, page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to})
+	return end, unavailable(err)
+}
+
 // Close implements store.Source.
 func (s *source) Close() {}
 

@@ -64,6 +64,9 @@ type Reporter struct {
 	Term  func() uint64  // the term in which this node leads group 0, or 0
 	Level func() uint64  // the cluster's feature version
 
+	// Buckets returns the value for manifest.Heartbeat.Buckets, or nil if it is not known.
+	Buckets func() map[string]uint8
+
 	// Peers returns the ids of the other members, and Ask calls the Statuses method on one of them. Both are nil on a
 	// standalone node.
 	Peers func() []string
@@ -119,7 +122,9 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	groups := r.collect(ctx)
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	w.Level = r.Level()
+	if w.Level = r.Level(); w.Level >= stream.ApplicationsLevel {
+		w.Buckets = r.Buckets()
+	}
 	return w.Write(ctx, term, groups, asked)
 }
 

@@ -31,6 +31,10 @@ type Heartbeat struct {
 	Groups []GroupStatus `json:"groups"` // indexed by group number
 
 	Level uint64 `json:"level,omitempty"` // the cluster's feature version; 0 if release 0.3 or earlier wrote the heartbeat
+
+	// Buckets has the settings that change what reads return (namespace.Reading), for every bucket by name. It is absent
+	// below feature version 4.
+	Buckets map[string]uint8 `json:"buckets,omitempty"`
 }
 
 // GroupStatus is the status of a group, as confirmed by its leader.
@@ -99,7 +103,8 @@ func (h *Heartbeat) encode() ([]byte, error) {
 
 // HeartbeatWriter rewrites a store's heartbeat while its node leads group 0. It is not safe for concurrent use.
 type HeartbeatWriter struct {
-	Level uint64 // the feature version to put in the next heartbeat
+	Level   uint64           // the feature version to put in the next heartbeat
+	Buckets map[string]uint8 // likewise; nil repeats those of the previous one
 
 	objects objstore.Conditional
 	store   Identity
@@ -141,6 +146,9 @@ func (w *HeartbeatWriter) Write(ctx context.Context, term uint64, groups []Group
 	next.encode = func() ([]byte, error) {
 		now = time.Now()
 		h = Heartbeat{Store: w.store.Store, Epoch: w.store.Epoch, Term: term, Nonce: next.nonce, Level: w.Level, Groups: w.complete(groups, askedAt, now)}
+		if h.Buckets = w.Buckets; h.Buckets == nil {
+			h.Buckets = w.present.Buckets
+		}
 		return h.encode()
 	}
 	return next.run()

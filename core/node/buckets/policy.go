@@ -169,9 +169,14 @@ func builtInConfigured(ctx context.Context, g *replica.Group) (bool, error) {
 	if err := g.Confirm(ctx); err != nil {
 		return false, err
 	}
+	return markedConfigured(g), nil
+}
+
+// markedConfigured is builtInConfigured for a replica that is current enough.
+func markedConfigured(g *replica.Group) bool {
 	var version uint64
 	g.View(func(m *stream.Machine) { _, version = m.Metadata(stream.BuiltInConfigured) })
-	return version != 0, nil
+	return version != 0
 }
 
 // awaitLeader returns once this node leads the group, or knows who does.

@@ -110,6 +110,8 @@ func (s Settings) Cut(i *stream.Info, now int64) (before uint64, due bool) {
 	}
 	if i.Snapshot != nil {
 		before = min(before, i.Snapshot.At)
+	} else if bool(s.Yjs) && IsDocument(i.ContentType) { // each update may be needed
+		return 0, false
 	}
 	return before, before > i.First
 }

@@ -1,0 +1,32 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+
+	"ursula/core/store"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// Settings returns those settings of a bucket that change what reads return, as of the heartbeat. For a bucket that is newer
+// than the heartbeat, it returns store.ErrUnavailable.
+func (r *Reader) Settings(ctx context.Context, bucket string) (namespace.Settings, error) {
+	h, err := r.heartbeats.present(ctx)
+	if err == nil && !h.knows(bucket) {
+		h, err = r.heartbeats.after(ctx, h)
+	}
+	switch {
+	case err != nil:
+		return namespace.Settings{}, unavailable(err)
+	case !h.knows(bucket):
+		return namespace.Settings{}, fmt.Errorf("%w: the heartbeat lacks the settings of bucket %s", store.ErrUnavailable, bucket)
+	}
+	return namespace.Reading(h.Buckets[bucket]).Settings(), nil
+}
+
+// knows reports whether the heartbeat tells how a bucket is read. Below stream.ApplicationsLevel no setting affects that.
+func (h *heartbeat) knows(bucket string) bool {
+	_, listed := h.Buckets[bucket]
+	return listed || h.Level < stream.ApplicationsLevel
+}
