@@ -8,8 +8,10 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
+	"ursula/core/httpapi"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/store"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 )
@@ -45,7 +47,10 @@ type lazyArchive struct {
 	open atomic.Pointer[archive.Reader]
 }
 
-var _ store.Reader = (*lazyArchive)(nil)
+var (
+	_ store.Reader     = (*lazyArchive)(nil)
+	_ httpapi.Settings = (*lazyArchive)(nil)
+)
 
 func (a *lazyArchive) reader(ctx context.Context) (r *archive.Reader, err error) {
 	a.mu.Lock()
@@ -84,4 +89,19 @@ func (a *lazyArchive) Read(ctx context.Context, name stream.Name, request store.
 		return nil, err
 	}
 	return r.Read(ctx, name, request)
+}
+
+// Of implements httpapi.Settings. Only writes use it, and the function forwards those.
+func (*lazyArchive) Of(string) namespace.Settings { return namespace.Settings{} }
+
+// Find implements httpapi.Settings. Where the archive cannot tell, another server has to answer.
+func (a *lazyArchive) Find(ctx context.Context, name stream.Name) (s namespace.Settings, err error) {
+	r, err := a.reader(ctx)
+	if err == nil {
+		s, err = r.Settings(ctx, name.Bucket())
+	}
+	if err != nil {
+		err = fmt.Errorf("%w: %v", store.ErrElsewhere, err)
+	}
+	return s, err
 }

@@ -24,6 +24,7 @@ const maxStreamed = 190 << 20
 func newHandler(c config.Config, g *guard.Guard, archive store.Reader, level func() uint64, log *slog.Logger) *lambda.Handler {
 	o := c.Responses()
 	o.Access, o.Tails, o.Level, o.Logger = access.AllowAll{}, lambda.Tails{}, level, log
+	o.Settings, _ = archive.(httpapi.Settings)
 	if g != nil {
 		o.Access = g
 	}

@@ -42,7 +42,10 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 		a.errs.fail(w, r, err, stream.Result{Next: b.tail})
 		return
 	}
-	result, err := a.writer.Append(r.Context(), &c)
+	result, handled, err := a.appendToDocument(w, r, &c)
+	if !handled {
+		result, err = a.writer.Append(r.Context(), &c)
+	}
 	b.release(err == nil)
 	if err == nil {
 		a.alignDuplicate(r.Context(), &c, &result)
@@ -141,7 +144,7 @@ func appendBody(c *stream.Command, b *body, r *http.Request) error {
 	}
 	c.ContentType = contentType
 	if stream.IsJSON(contentType) {
-		if err := b.frameJSON(r.Context(), false); err != nil {
+		if err := b.frameJSON(r.Context(), c.Name, false); err != nil {
 			return err
 		}
 	}

@@ -78,7 +78,7 @@ func (p *asyncAppend) prepare(name stream.Name, data []byte) (prepared bool) {
 	}
 	p.Command.Op, p.Command.Name = stream.OpAppend, name
 	p.grant, p.body = grant, appends.bodies.arrivedBody(grant.Client, data)
-	return appends.prepare(&p.Command, &p.body, p.request) == nil
+	return appends.prepare(&p.Command, &p.body, p.request) == nil && !mayBeToDocument(p.request, &p.Command)
 }
 
 // Submit implements async.Handler.

@@ -64,7 +64,7 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 // appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's data, preceded by
 // its length.
 func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
-	results, err := b.unframe(r.Context(), stream.IsJSON(c.ContentType))
+	results, err := b.unframe(r.Context(), c.Name, stream.IsJSON(c.ContentType))
 	if err != nil {
 		b.release(true)
 		return err
@@ -118,7 +118,7 @@ func (a *frameResult) refuse(err error) {
 // unframe converts the body of a batch into the bytes to append. The body is a sequence of frames, each a length
 // followed by the data of one append. unframe replaces b.data with that data as the stream stores it, and returns a
 // result for each frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
-func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error) {
+func (b *body) unframe(ctx context.Context, name stream.Name, isJSON bool) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
 	if err != nil {
 		return nil, err
@@ -135,7 +135,7 @@ func (b *body) unframe(ctx context.Context, isJSON bool) ([]*frameResult, error)
 		results[i] = &frameResult{}
 		if !isJSON {
 			data = append(data, frame...)
-		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
+		} else if data, err = b.pool.frameAppend(name, data, frame, false); err != nil {
 			results[i].refuse(err)
 			continue
 		}

@@ -17,9 +17,10 @@ import (
 
 // bodyPool provides the memory and buffers for request bodies.
 type bodyPool struct {
-	memory  *memory
-	buffers *buffer.Pool
-	maxBody int64 // Options.MaxBody
+	memory   *memory
+	buffers  *buffer.Pool
+	settings Settings
+	maxBody  int64 // Options.MaxBody
 }
 
 // body holds the bytes of a request body, and the memory reservation that covers them.
@@ -186,13 +187,13 @@ func (b *body) markLarge(ctx context.Context) (err error) {
 
 // frameJSON validates the body as JSON, and replaces it with the form in which a stream stores it: each message
 // followed by a comma and a newline.
-func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
+func (b *body) frameJSON(ctx context.Context, name stream.Name, allowEmpty bool) error {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+size); err != nil {
 			return err
 		}
 	}
-	framed, err := stream.FrameJSON(b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
+	framed, err := b.pool.frameAppend(name, b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
 	if err != nil {
 		return err
 	}

@@ -188,12 +188,18 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	}
 	p.end()
 	p.contentType = b.updates.Info.ContentType
-	at, add := b.updates.From, p.binary
-	if b.updates.Info.JSON {
-		add = p.json
-	}
+	at, offsets := b.updates.From, newOffsetAdder(b.updates)
 	err := p.page(r, b.updates, func(piece *store.Piece) {
-		add(piece, at)
+		switch {
+		case offsets != nil:
+			if p.err = cmp.Or(p.err, offsets.reserve(r.Context(), &b.mem, b.buffer())); p.err == nil {
+				p.json(offsets.add())
+			}
+		case b.updates.Info.JSON:
+			p.json(piece.Parts)
+		default:
+			p.binary(piece, at)
+		}
 		at += piece.Size()
 	})
 	if err != nil {

@@ -87,6 +87,8 @@ func (c *caching) control(q *query, page *store.Page) []string {
 		return c.tail
 	case q.earliest() && page.From > 0: // after a further trim, a cached page could return a trimmed next offset
 		return c.tail
+	case page.Prepended(): // a newer snapshot changes the page
+		return c.tail
 	case from.Position == 0:
 		return c.first
 	case from.Incarnation != page.Info.Present():

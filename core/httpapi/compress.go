@@ -18,7 +18,7 @@ const minCompressed = 1 << 10
 // isCompressible reports whether the page would be compressed for a client that accepts gzip. If so, the response
 // varies by Accept-Encoding.
 func (p *pageWriter) isCompressible(page *store.Page) bool {
-	return !p.uncompressed && page.Next-page.From > minCompressed && stream.IsText(page.Info.ContentType)
+	return !p.uncompressed && page.Len() > minCompressed && stream.IsText(page.Info.ContentType)
 }
 
 // compresses reports whether the page is sent compressed in the response to r. Responses over HTTP/1.0 are never

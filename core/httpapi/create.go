@@ -121,7 +121,7 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 		c.ContentType = source.ContentType
 	}
 	if stream.IsJSON(c.ContentType) {
-		if err := b.frameJSON(r.Context(), true); err != nil {
+		if err := b.frameJSON(r.Context(), c.Name, true); err != nil {
 			return err
 		}
 	}

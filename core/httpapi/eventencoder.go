@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
@@ -23,6 +24,7 @@ type eventEncoder struct {
 	held     [3]byte
 	encoding sse.Encoding
 	envelope bool // each record is sent with its number
+	offsets  bool // State messages get headers.offset
 	lines    bool // JSON messages are sent as lines, and not as an array
 
 	records    *sse.Records // nil for a client that reads by offset
@@ -55,7 +57,7 @@ func (enc *eventEncoder) next() stream.Offset { return enc.info.At(enc.sent()) }
 // entry is one change of the stream, such as an append, as the change feed delivers it.
 func (enc *eventEncoder) exceeds(entries []*feed.Entry) bool {
 	return enc.limit > 0 && slices.ContainsFunc(entries, func(e *feed.Entry) bool {
-		return e.To-e.From+uint64(enc.nHeld) > enc.limit
+		return growth(enc.offsets)*(e.To-e.From)+uint64(enc.nHeld) > enc.limit
 	})
 }
 
@@ -81,10 +83,15 @@ func (enc *eventEncoder) shared(entries []*feed.Entry) *frame {
 }
 
 func (enc *eventEncoder) frame(e *feed.Entry) *frame {
+	encode := enc.frames.current[enc.encoding]
 	if enc.info.Legacy() {
-		return e.Shared(enc.frames.legacy[enc.encoding]).(*frame)
+		encode = enc.frames.legacy[enc.encoding]
 	}
-	return e.Shared(enc.frames.current[enc.encoding]).(*frame)
+	f := e.Shared(encode).(*frame)
+	if enc.offsets {
+		return f.withOffsets()
+	}
+	return f
 }
 
 // appendEntry encodes one stream change as an SSE data event and a control event for this client, and appends them to
@@ -96,7 +103,11 @@ func (enc *eventEncoder) appendEntry(out []byte, e *feed.Entry, newest bool) []b
 	enc.pos = e.To
 	switch {
 	case enc.maxRecords > 0:
-		out = enc.appendRecords(out, e.Data, e.From)
+		data := e.Data
+		if enc.offsets {
+			data = e.WithOffsets(enc.next().Incarnation)
+		}
+		out = enc.appendRecords(out, e.Data, data, e.From)
 	case enc.nHeld == 0 && shared.held == 0:
 		enc.count(e.Data)
 		out = append(out, shared.wire[:shared.control]...)
@@ -173,22 +184,25 @@ func (enc *eventEncoder) count(parts ...[]byte) {
 }
 
 // appendRecords encodes whole JSON records as SSE data events, and appends these to out. The records are given as
-// stored (see stream.FrameJSON), together with the stream position where they start. Each event has at most
-// enc.maxRecords records.
-func (enc *eventEncoder) appendRecords(out, stored []byte, at uint64) []byte {
+// stored (see stream.FrameJSON) and as they are served, together with the stream position where they start. Each event has at
+// most enc.maxRecords records, if that is set.
+func (enc *eventEncoder) appendRecords(out, stored, served []byte, at uint64) []byte {
 	for len(stored) > 0 {
-		length, count := stream.SkipJSON(stored, enc.maxRecords)
-		at += uint64(length)
+		length, count := stream.SkipJSON(stored, cmp.Or(enc.maxRecords, maxInteger))
+		stored, at = stored[length:], at+uint64(length)
+		if enc.offsets {
+			length, _ = stream.SkipJSON(served, count)
+		}
 		switch {
 		case enc.envelope:
 			out = sse.AppendBegin(out, enc.info.At(at))
-			out = append(appendEnvelope(out, enc.records.Next, stored[:length]), sse.End...)
+			out = append(appendEnvelope(out, enc.records.Next, served[:length]), sse.End...)
 		case enc.lines:
-			out = sse.AppendData(out, sse.Text, [][]byte{stream.AppendLines(nil, stored[:length])}, enc.info.At(at))
+			out = sse.AppendData(out, sse.Text, [][]byte{stream.AppendLines(nil, served[:length])}, enc.info.At(at))
 		default:
-			out = sse.AppendData(out, sse.JSON, [][]byte{stored[:length]}, enc.info.At(at))
+			out = sse.AppendData(out, sse.JSON, [][]byte{served[:length]}, enc.info.At(at))
 		}
-		stored = stored[length:]
+		served = served[length:]
 		if enc.records != nil {
 			enc.records.Next += count
 		}

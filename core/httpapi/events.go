@@ -47,7 +47,7 @@ func (h *sseHandler) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	}
 	h.tracker.beginLive()
 	eventHeaders(w.Header(), h.cachings.of(w.Header(), q).events, f.enc.encoding, page)
-	describeStart(w.Header(), &page.Info, q)
+	describeStart(w.Header(), page, q)
 	f.enc.describeData(w.Header())
 	h.serveEvents(w, r, f, page)
 	return nil
@@ -125,7 +125,7 @@ func atLeastOneRune(limit uint64) uint64 {
 }
 
 // startsAtEnd reports whether a page begins at the end of a closed stream.
-func startsAtEnd(page *store.Page) bool { return page.Closed() && page.From == page.Next }
+func startsAtEnd(page *store.Page) bool { return page.Closed() && page.Len() == 0 }
 
 func eventHeaders(head http.Header, cache []string, encoding sse.Encoding, page *store.Page) {
 	head["Content-Type"] = eventStream

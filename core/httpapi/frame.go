@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"sync"
+
 	"ursula/core/httpapi/sse"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -12,6 +14,21 @@ type frame struct {
 	wire    []byte
 	control int // index in wire where the control event starts; 0 if there is no data event
 	held    int // number of bytes left out at the end of the data, because they are an incomplete UTF-8 character
+
+	event   *stream.Event
+	cursor  uint64
+	once    sync.Once
+	offsets *frame // see withOffsets
+}
+
+// withOffsets returns the frame of the same JSON messages for readers that get headers.offset.
+func (f *frame) withOffsets() *frame {
+	f.once.Do(func() {
+		e := *f.event
+		e.Data = e.WithOffsets(e.ID)
+		f.offsets = encodeFrame(&e, sse.JSON, f.cursor)
+	})
+	return f.offsets
 }
 
 // encoder encodes a stream change for SSE. Its result is always a *frame. The result type is any because
@@ -49,7 +66,7 @@ func newEncoders(interval func() uint64, legacy bool) [3]encoder {
 }
 
 func encodeFrame(e *stream.Event, encoding sse.Encoding, cursor uint64) *frame {
-	f := &frame{}
+	f := &frame{event: e, cursor: cursor}
 	if encoding == sse.Text && !e.Closed {
 		f.held = store.UnfinishedRune(e.Data)
 	}

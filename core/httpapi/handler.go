@@ -38,6 +38,8 @@ type Handler struct {
 	follows *followHandler
 	control *controlHandler
 
+	snapshots *snapshotHandler
+
 	// parts maps the name of each subresource (target.part) to its handler. A handler must ask the access policy before
 	// it reads the body or acts. A handler that returns an error has written no response.
 	parts map[string]func(http.ResponseWriter, *http.Request, target) error
@@ -46,6 +48,7 @@ type Handler struct {
 // New returns a handler. Call Drain before the program exits, so that open requests finish and live reads end cleanly.
 func New(opts Options) *Handler {
 	o := opts.withDefaults()
+	o.Reader, o.Present = configuredReader{o.Reader, o.Settings, true}, configuredReader{o.Present, o.Settings, false}
 	var (
 		tracker   = newRequestTracker(o.Tails)
 		auth      = authorizer{o.Access}
@@ -57,7 +60,7 @@ func New(opts Options) *Handler {
 		buffers   = new(buffer.Pool)
 		responses = newMemory("answers", o.Answers, o.BodyWait, responseStall)
 		requests  = newMemory("request bodies", o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
-		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody}
+		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody, settings: o.Settings}
 		pages     = &pageWriter{responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
 		locator   = &locator{present: o.Present, records: o.Records}
 		advisor   = &resumeAdvisor{present: o.Present, public: public}
@@ -95,13 +98,15 @@ func New(opts Options) *Handler {
 
 	attributes := &attributeHandler{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies}
 	retention := &retentionHandler{auth: auth, writer: o.Writer, present: o.Present, locator: locator}
-	snapshots := &snapshotHandler{auth: auth, writer: o.Writer, present: o.Present, locator: locator, bodies: bodies, pages: pages, public: public}
+	h.snapshots = &snapshotHandler{
+		auth: auth, writer: o.Writer, present: o.Present, locator: locator, bodies: bodies, pages: pages, public: public, cachings: cachings,
+	}
 	bootstraps := &bootstrapHandler{auth: auth, present: o.Present, responses: responses, pieceBytes: o.PieceBytes, advisor: advisor, ids: ids, errs: errs}
 	h.parts = map[string]func(http.ResponseWriter, *http.Request, target) error{
 		partBatch:       h.appends.appendBatch,
 		partTransaction: h.appends.transaction,
 		partAttributes:  attributes.serve,
-		partSnapshot:    snapshots.serve,
+		partSnapshot:    h.snapshots.serve,
 		partRetention:   retention.serve,
 		partBootstrap:   bootstraps.serve,
 		partStreams:     h.serveStreams,
@@ -173,7 +178,7 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	advertisePath(w.Header(), t)
-	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read) {
+	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read || asksForSnapshot(r.URL)) {
 		return store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
 	}
 	if err := cmp.Or(checkInputs(w.Header(), r, t), h.checkLevel(t)); err != nil {
@@ -186,6 +191,8 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 		return h.servePart(w, r, t)
 	case t.name == "":
 		return h.buckets.serve(w, r, t)
+	case r.Method == http.MethodGet && asksForSnapshot(r.URL):
+		return h.snapshots.serveByOffset(w, r, t)
 	}
 	return h.serveStream(w, r, t)
 }

@@ -176,7 +176,7 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 		r.mem.release()
 		return true
 	}
-	out := r.h.buffers.Get(int(min(page.Next-page.From, store.PieceBytes))*3/2 + eventOverhead)
+	out := r.h.buffers.Get(int(min(page.Len(), store.PieceBytes))*3/2 + eventOverhead)
 	if first {
 		out = append(out, sse.First...)
 	}
@@ -193,12 +193,12 @@ func (r *liveReader) sendPage(ctx context.Context, page *store.Page, first bool)
 
 // appendPage encodes a page as SSE data and appends it to out. It appends nothing for an empty page.
 func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Page) ([]byte, error) {
-	r.enc.pos = page.Next
+	r.enc.pos, r.enc.offsets = page.Next, page.Offsets
 	switch {
-	case page.From == page.Next:
+	case page.Len() == 0:
 		r.enc.nHeld = 0
 		return out, nil
-	case r.enc.maxRecords > 0:
+	case r.enc.maxRecords > 0 || page.Offsets:
 		parts, err := readWhole(ctx, page)
 		if err != nil { // the last record may be incomplete
 			return out, err
@@ -206,7 +206,7 @@ func (r *liveReader) appendPage(ctx context.Context, out []byte, page *store.Pag
 		if len(parts) > 1 {
 			parts = [][]byte{bytes.Join(parts, nil)}
 		}
-		return r.enc.appendRecords(out, parts[0], page.From), nil
+		return r.enc.appendRecords(out, parts[0], served(page, parts[0]), page.From), nil
 	case r.enc.encoding == sse.JSON:
 		return r.appendMessages(ctx, out, page)
 	}
@@ -250,7 +250,7 @@ func readWhole(ctx context.Context, page *store.Page) ([][]byte, error) {
 	if page.Last() {
 		return page.Parts, nil
 	}
-	all := make([]byte, 0, page.Next-page.From)
+	all := make([]byte, 0, page.Len())
 	err := error(nil)
 	for ; err == nil; err = page.Advance(ctx) {
 		for _, part := range page.Parts {

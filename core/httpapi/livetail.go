@@ -163,7 +163,7 @@ func (r *liveReader) sendEntries(ctx context.Context, entries []*feed.Entry) boo
 		r.enc.pos, r.silent = entries[0].To, false
 		return r.wire.send(shared.wire) == nil && !entries[0].Closed
 	}
-	size := batchSize(entries)
+	size := batchSize(entries) * int(growth(r.enc.offsets))
 	r.mem = reservation{memory: r.h.responses, client: r.grant.Client, isLarge: size > smallBody}
 	if r.mem.growTo(ctx, int64(size)) != nil {
 		return r.askToReconnect()

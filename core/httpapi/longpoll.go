@@ -76,7 +76,7 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, timeout <-chan
 	for {
 		read.Since = watch.Mark()
 		page, err := h.reader.Read(ctx, name, read)
-		if err != nil || last || page.Next > page.From || page.Closed() {
+		if err != nil || last || page.Len() > 0 || page.Closed() {
 			return page, err
 		}
 		stale, err := h.await(ctx, watch, page, read.Max, timeout)
@@ -114,7 +114,7 @@ func (h *longPoller) await(ctx context.Context, watch *feed.Watch, page *store.P
 		entries, status := watch.Next(buffer[:0], page.Info.Present(), page.Next)
 		switch status {
 		case feed.Ready:
-			if entries[len(entries)-1].To-page.Next > maxBytes {
+			if growth(page.Offsets)*(entries[len(entries)-1].To-page.Next) > maxBytes {
 				return true, nil
 			}
 			extend(page, entries)
@@ -147,12 +147,12 @@ func extend(page *store.Page, entries []*feed.Entry) {
 func (h *longPoller) writePoll(w http.ResponseWriter, r *http.Request, page *store.Page, mem *reservation, q *query) {
 	head := w.Header()
 	setPosition(head, page)
-	describeStart(head, &page.Info, q)
+	describeStart(head, page, q)
 	if !page.Closed() {
 		head[hStreamCursor] = formatCursor(h.cursors.next(q.cursor, page.Next))
 	}
 	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
-	if page.Next == page.From {
+	if page.Len() == 0 {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}

@@ -27,7 +27,7 @@ type multipartWriter struct {
 	client      writeDeadline
 	contentType string    // the Content-Type of the parts that write begins
 	part        io.Writer // the current message; nil between messages
-	comma       bool      // a trailing comma was not written yet, because it may begin the separator ",\n"
+	lines       lines
 	err         error
 }
 
@@ -77,7 +77,7 @@ func (p *multipartWriter) write(parts [][]byte) {
 }
 
 // end ends the current message.
-func (p *multipartWriter) end() { p.part, p.comma = nil, false }
+func (p *multipartWriter) end() { p.part = nil }
 
 // close ends the response.
 func (p *multipartWriter) close() error {
@@ -109,25 +109,15 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	}
 }
 
-// json writes one piece of a JSON stream to the multipart response. Each message becomes one part of the response,
-// without the separator that is stored after it.
-func (p *multipartWriter) json(piece *store.Piece, _ uint64) {
-	for _, part := range piece.Parts {
-		for len(part) > 0 {
-			message, rest, ended := bytes.Cut(part, []byte{'\n'})
-			if p.comma && len(message) > 0 { // the held comma was part of the message
-				p.write([][]byte{{','}})
-				p.comma = false
-			}
-			if n := len(message); n > 0 && message[n-1] == ',' {
-				message, p.comma = message[:n-1], true
-			}
-			if len(message) > 0 {
-				p.write([][]byte{message})
-			}
-			if part = rest; ended {
-				p.end()
-			}
+// json writes stored JSON to the multipart response. Each message becomes one part of the response, without its separator.
+func (p *multipartWriter) json(stored [][]byte) {
+	for text := p.lines.add(stored)[0]; len(text) > 0; {
+		message, rest, ended := bytes.Cut(text, []byte{'\n'})
+		if len(message) > 0 {
+			p.write([][]byte{message})
+		}
+		if text = rest; ended {
+			p.end()
 		}
 	}
 }

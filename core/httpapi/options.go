@@ -34,6 +34,8 @@ type Options struct {
 	Changes follow.Feed  // for requests that follow many streams
 	Control http.Handler // serves the subscription API, below the path segment __ds; default: 404
 
+	Settings Settings // default: no bucket has any
+
 	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally reads the stream, and
 	// waits if there is no data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one
 	// change wakes then call Reader at the same time, so Reader can answer them with one read.
@@ -113,6 +115,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Present == nil {
 		o.Present = o.Reader
+	}
+	if o.Settings == nil {
+		o.Settings = noSettings{}
 	}
 	if o.Control == nil {
 		o.Control = http.HandlerFunc(noControl)

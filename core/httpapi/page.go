@@ -55,9 +55,12 @@ type pageWriter struct {
 // load reserves memory for a page and reads its first piece (see store.Piece). Call it before writing the response
 // headers, so that a failure can still be reported with an HTTP error status. The caller releases the reservation.
 func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
-	size := int64(page.Next - page.From)
+	size := int64(page.Len())
 	s := reservation{memory: p.responses, client: client, isLarge: size > smallBody}
-	err := s.growTo(ctx, min(size, p.pieceBytes))
+	if size = min(size, p.pieceBytes); page.Offsets {
+		size *= withOffsets
+	}
+	err := s.growTo(ctx, size)
 	if err == nil {
 		err = page.Advance(ctx)
 	}
@@ -70,14 +73,12 @@ func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) 
 
 // loadEvents reserves memory for a page that will be sent as SSE events, and reads the page's first piece.
 //
-// Normally it reserves memory for at most one piece. But any nonzero maxRecords means that the caller will encode the
-// whole page at once. If the page is then larger than a piece, loadEvents reserves three times the page's size, because
-// the encoding needs that much. SSE reads ask for at most one piece, so a page is larger only if it consists of a
-// single large record.
+// SSE reads ask for at most one piece, so a page is larger only if it has a large record or append. Plain JSON is then
+// encoded piece by piece, unless maxRecords is nonzero. Any other page is encoded at once, which takes three times its size.
 func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
 	mem, err := p.load(ctx, client, page)
-	if size := page.Next - page.From; err == nil && maxRecords > 0 && size > store.PieceBytes {
-		if err = mem.growTo(ctx, 3*int64(size)); err != nil {
+	if size := page.Len(); err == nil && (maxRecords > 0 || page.Offsets || !page.Info.JSON) && size > store.PieceBytes {
+		if err = mem.growTo(ctx, int64((1+2*growth(page.Offsets))*size)); err != nil {
 			mem.release()
 		}
 	}
@@ -111,7 +112,7 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 	body.describe(w.Header(), parts)
 	w.WriteHeader(http.StatusOK)
 	out := download{w: w, conn: writev.Of(r), client: newWriteDeadline(w, mem), mem: mem}
-	if body.compressor == nil && body.lines == nil {
+	if body.compressor == nil && body.lines == nil && body.offsets == nil {
 		out.bursts = &p.bursts
 	}
 	defer out.close()
@@ -126,6 +127,9 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 		case err == io.EOF:
 			return
 		case err != nil:
+			p.errs.abort(r, err)
+		}
+		if err := body.offsets.reserve(r.Context(), mem, 0); err != nil {
 			p.errs.abort(r, err)
 		}
 		parts = body.parts()
@@ -146,25 +150,28 @@ type pageBody struct {
 	left uint64 // bytes of messages still to be written
 	open []byte // the opening bracket, until it is written
 
-	lines      *lines      // nil for an array
-	compressor *compressor // nil for an uncompressed body
+	offsets    *offsetAdder // nil if messages are sent as they are stored
+	lines      *lines       // nil for an array
+	compressor *compressor  // nil for an uncompressed body
 }
 
 func newPageBody(page *store.Page, asLines bool) pageBody {
-	size := page.Next - page.From
+	size := page.Len()
 	switch {
 	case !page.Info.JSON:
 		return pageBody{page: page, size: size}
 	case asLines:
-		return pageBody{page: page, lines: &lines{}}
+		return pageBody{page: page, offsets: newOffsetAdder(page), lines: &lines{}}
+	case page.Offsets && size > 0:
+		return pageBody{page: page, offsets: newOffsetAdder(page), open: []byte{'['}}
 	}
 	left := size - min(size, uint64(len(messageEnd)))
 	return pageBody{page: page, size: left + uint64(len("[]")), left: left, open: []byte{'['}}
 }
 
 // describe sets the Content-Type, Content-Encoding and Content-Length headers. first is the page's first piece in
-// encoded form. If the page has only that piece, first is the whole body, so the length is known even for a compressed
-// or NDJSON body.
+// encoded form. If the page has only that piece, first is the whole body, so the length is known even for a converted
+// or compressed body.
 func (b *pageBody) describe(head http.Header, first [][]byte) {
 	setContentType(head, b.page.Info.ContentType)
 	if b.lines != nil {
@@ -174,17 +181,17 @@ func (b *pageBody) describe(head http.Header, first [][]byte) {
 		head["Content-Encoding"] = gzipped
 	}
 	size := b.size
-	if b.compressor != nil || b.lines != nil {
+	if b.compressor != nil || b.lines != nil || b.offsets != nil {
 		if !b.page.Last() {
 			return // the length is unknown
 		}
-		size = uint64(len(first[0]))
+		size = (&store.Piece{Parts: first}).Size()
 	}
 	setUint(head, "Content-Length", size)
 }
 
 // parts returns the encoded bytes for the page's current piece. They are copied only if they are compressed or
-// converted to NDJSON.
+// converted.
 func (b *pageBody) parts() [][]byte {
 	parts := b.plain()
 	if b.compressor != nil {
@@ -197,13 +204,20 @@ func (b *pageBody) plain() [][]byte {
 	if !b.page.Info.JSON {
 		return b.page.Parts
 	}
-	if b.lines != nil {
-		return b.lines.add(b.page.Parts)
+	parts, surplus := b.page.Parts, 0 // surplus is the bytes of the last separator
+	if b.offsets != nil {
+		parts = b.offsets.add()
 	}
-	size := b.page.Size()
-	kept := min(size, b.left)
-	b.left -= kept
-	parts := slices.Concat([][]byte{b.open}, dropLast(b.page.Parts, int(size-kept)))
+	switch size := b.page.Size(); {
+	case b.lines != nil:
+		return b.lines.add(parts)
+	case b.offsets == nil:
+		kept := min(size, b.left)
+		b.left, surplus = b.left-kept, int(size-kept)
+	case b.page.Last():
+		surplus = len(messageEnd)
+	}
+	parts = slices.Concat([][]byte{b.open}, dropLast(parts, surplus))
 	b.open = nil
 	if b.page.Last() {
 		parts = append(parts, []byte{']'})

@@ -154,7 +154,7 @@ func (h *readHandler) checkPage(w http.ResponseWriter, r *http.Request, page *st
 // describe sets the response headers of a catch-up read: the page's position, Cache-Control and the entity tag.
 func (h *readHandler) describe(head http.Header, r *http.Request, page *store.Page, q *query) {
 	setPosition(head, page)
-	describeStart(head, &page.Info, q)
+	describeStart(head, page, q)
 	head["Cache-Control"] = h.cachings.of(head, q).control(q, page)
 	if !q.now {
 		h.pages.setTag(head, r, page, q)
@@ -180,6 +180,8 @@ func setPosition(head http.Header, page *store.Page) {
 //   - c if the stream is closed at the end of the page;
 //   - m if more data follows;
 //   - n for NDJSON;
+//   - o if messages get offsets;
+//   - s if the page begins with the stream's snapshot;
 //   - p for a private response: one that depends on a credential, so that shared caches must not keep it.
 //
 // The flags are needed because a cache keeps serving its stored headers for as long as the tag matches. So the tag must
@@ -201,6 +203,12 @@ func pageTag(page *store.Page, q *query) string {
 	if page.Info.JSON && q.lines {
 		tag = append(tag, ":n"...)
 	}
+	if page.Offsets {
+		tag = append(tag, ":o"...)
+	}
+	if page.Prepended() {
+		tag = append(tag, ":s"...)
+	}
 	if q.grant.Private {
 		tag = append(tag, ":p"...)
 	}
@@ -217,9 +225,17 @@ func setRetainedOffset(head http.Header, info *stream.Info) {
 // describeStart sets Stream-Retained-Offset for a read from offset -1. Such a read starts at the earliest retained
 // offset, so the header tells the client where the response begins. Other reads do not get the header. Their responses
 // may be cached, and a later trim would make the cached header wrong.
-func describeStart(head http.Header, info *stream.Info, q *query) {
+//
+// It also names the snapshot with which a page begins, and says whether its messages get offsets.
+func describeStart(head http.Header, page *store.Page, q *query) {
 	if q.earliest() {
-		setRetainedOffset(head, info)
+		setRetainedOffset(head, &page.Info)
+	}
+	if page.Prepended() {
+		setSnapshot(head, &page.Info)
+	}
+	if page.Offsets {
+		advertise(head, tokenOffsets)
 	}
 }
 
@@ -272,29 +288,4 @@ func wantsLines(accept []string) bool {
 	}
 	weights := weightsOf(accept)
 	return weights[typeLines] > weights["application/json"]
-}
-
-// lines is a converter from stored JSON messages, each followed by ",\n", to NDJSON. It processes a page piece by
-// piece.
-type lines struct {
-	out  []byte
-	held bool // the last piece ended with a comma, which is held back because it may be part of the message separator
-}
-
-// add converts the next piece of the page from stored form to NDJSON. The result is valid until the next call.
-func (l *lines) add(parts [][]byte) [][]byte {
-	l.out = l.out[:0]
-	for _, part := range parts {
-		if len(part) == 0 { // the first part is empty if a page starts at the boundary of a memory block
-			continue
-		}
-		if l.held && part[0] != '\n' {
-			l.out = append(l.out, ',')
-		}
-		if l.held = part[len(part)-1] == ','; l.held {
-			part = part[:len(part)-1]
-		}
-		l.out = stream.AppendLines(l.out, part)
-	}
-	return [][]byte{l.out}
 }

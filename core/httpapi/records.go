@@ -214,20 +214,22 @@ const (
 // writeRecords responds with the complete records in a page, at most max_records of them. It reads the page before it
 // responds, because the response headers include the number of records.
 func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *store.Page, q *query) error {
-	size := int64(page.Next - page.From)
+	size, enough := int64(page.Len()), q.records.maxRecords
+	if page.Offsets { // the append of the last record may end much later
+		size, enough = size*withOffsets, 0
+	}
 	mem := reservation{memory: p.responses, client: q.grant.Client, isLarge: size > smallBody}
 	defer mem.release()
 	if err := mem.growTo(r.Context(), size); err != nil {
 		return err
 	}
-	stored, err := recordsOf(r.Context(), page, q.records.maxRecords)
+	stored, err := recordsOf(r.Context(), page, enough)
 	if err != nil {
 		return err
 	}
-	all := page.Next - page.From
+	all, records := page.Len(), served(page, stored)
 	if q.records.maxRecords > 0 {
-		length, _ := stream.SkipJSON(stored, q.records.maxRecords)
-		stored = stored[:length]
+		stored, records = firstRecords(stored, q.records.maxRecords), firstRecords(records, q.records.maxRecords)
 	}
 	if page.Next = page.From + uint64(len(stored)); uint64(len(stored)) < all {
 		page.AtTail = false
@@ -238,16 +240,21 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 		w.WriteHeader(http.StatusNoContent)
 		return nil
 	}
-	if err := mem.growTo(r.Context(), size+q.records.size(stored)); err != nil {
+	if err := mem.growTo(r.Context(), size+q.records.size(records)); err != nil {
 		return err
 	}
-	body, client := q.records.render(nil, stored), newWriteDeadline(w, &mem)
+	body, client := q.records.render(nil, records), newWriteDeadline(w, &mem)
 	defer client.finish(&mem)
 	setUint(head, "Content-Length", uint64(len(body)))
 	w.WriteHeader(http.StatusOK)
 	mem.markProgress(client)
 	_, _ = w.Write(body) // fails only if the client is gone or was evicted, so nobody can be told
 	return nil
+}
+
+func firstRecords(stored []byte, count uint64) []byte {
+	length, _ := stream.SkipJSON(stored, count)
+	return stored[:length]
 }
 
 // envelopeBytes estimates the size of an envelope: the JSON object {"record":N,"value":...} that wraps a record to give
@@ -319,5 +326,6 @@ func (r *recordQuery) render(dst, stored []byte) []byte {
 func appendEnvelope(dst []byte, number uint64, stored []byte) []byte {
 	dst = strconv.AppendUint(append(dst, `{"record":`...), number, 10)
 	dst = append(dst, `,"value":`...)
-	return append(append(dst, stored[:len(stored)-len(messageEnd)]...), '}')
+	record, _ := stream.CutMessage(stored)
+	return append(append(dst, record...), '}')
 }

@@ -35,6 +35,8 @@ type snapshotHandler struct {
 	bodies  *bodyPool
 	pages   *pageWriter
 	public  publicURL
+
+	cachings *cachings
 }
 
 // serve serves the snapshots of a stream.

@@ -35,6 +35,7 @@ type cursor struct {
 	present  uint64 // the Offset.Incarnation of newly appended bytes (Info.Present)
 	encoding sse.Encoding
 	legacy   bool
+	offsets  bool // State messages get headers.offset
 	phase    phase
 	again    bool // the stream changed after the current read began, so it must be read again
 	tried    bool // at least one read has finished
@@ -89,6 +90,9 @@ func (c *cursor) takeChange(e *stream.Event) part {
 	if c.legacy {
 		c.From.Incarnation = stream.LegacyIncarnation
 	}
+	if c.offsets {
+		p.data = e.WithOffsets(c.From.Incarnation)
+	}
 	return p
 }
 
@@ -103,6 +107,9 @@ func (c *cursor) takePage(page *store.Page, data []byte) part {
 	c.id, c.present, c.legacy, c.encoding = info.ID, info.Present(), info.Legacy(), sse.EncodingOf(info.ContentType)
 	held := c.held(&p)
 	p.data = data[:len(data)-held]
+	if c.offsets = page.Offsets; c.offsets {
+		p.data = page.WithOffsets(nil, data, page.From)
+	}
 	c.From, c.Now, c.Earliest = info.At(page.Next-uint64(held)), false, false
 	return p
 }

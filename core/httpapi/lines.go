@@ -1,0 +1,34 @@
+package httpapi
+
+import (
+	"bytes"
+
+	"ursula/core/stream"
+)
+
+// lines converts stored JSON messages to NDJSON, piece by piece.
+type lines struct {
+	out  []byte
+	held []byte // the end of the last part, if it may begin the separator after a message
+}
+
+// add converts the next piece of the page. The result is valid until the next call.
+func (l *lines) add(parts [][]byte) [][]byte {
+	l.out = l.out[:0]
+	for _, part := range parts {
+		for len(l.held) > 0 && len(part) > 0 {
+			l.convert(append(l.held, part[0]))
+			part = part[1:]
+		}
+		if len(part) > 0 {
+			l.convert(part)
+		}
+	}
+	return [][]byte{l.out}
+}
+
+func (l *lines) convert(stored []byte) {
+	certain := bytes.TrimSuffix(bytes.TrimSuffix(stored, []byte{','}), []byte{' '})
+	l.out = stream.AppendLines(l.out, certain)
+	l.held = append(l.held[:0], stored[len(certain):]...)
+}

@@ -1,0 +1,154 @@
+package httpapi
+
+import (
+	"encoding/base64"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+const binaryType = stream.DefaultContentType
+
+func (s *server) produce(path, id string, seq int, body string, headers ...string) reply {
+	s.t.Helper()
+	return s.do("POST", path, body, append(headers, "Content-Type", binaryType, hProducerID, id, hProducerEpoch, "0", hProducerSeq, strconv.Itoa(seq))...)
+}
+
+func (s *server) binaryEvents(path string) (all []string) {
+	s.t.Helper()
+	res := s.open("GET", path+"&live=sse", "")
+	defer res.Body.Close()
+	for _, data := range newSSEReader(s.t, res.Body).dataEvents() {
+		decoded, err := base64.StdEncoding.DecodeString(data)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		all = append(all, string(decoded))
+	}
+	return all
+}
+
+func TestReadsOfADocumentEndBetweenAppends(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 0))
+	s, _ := serveWith(t, namespace.Settings{Yjs: true}, func(o *Options) { o.PageBytes = 70_000 })
+	s.create("doc", binaryType, "")
+	var want string
+	for _, size := range []int{2 << 20, 10, 64 << 10, 64<<10 - 1, 70_000, 1, 128 << 10} {
+		for _, size := range []int{size, 1 + random.IntN(30_000), 1 + random.IntN(300)} {
+			update := strings.Repeat("u", size-1) + "|"
+			s.push("doc", binaryType, update, false)
+			want += update
+		}
+	}
+	got := map[string][]string{"SSE": s.binaryEvents("doc?offset=-1")}
+	for _, query := range []string{"", "&live=long-poll", "&max_bytes=40000"} {
+		for _, r := range s.pages("doc", query) {
+			if got[query] = append(got[query], r.body); query == "&max_bytes=40000" && len(r.body) > 40_000 && strings.Count(r.body, "|") > 1 {
+				t.Errorf("%d bytes of several appends for max_bytes=40000", len(r.body))
+			}
+		}
+	}
+	for how, bodies := range got {
+		if strings.Join(bodies, "") != want || len(bodies) < 2 || slices.ContainsFunc(bodies, func(b string) bool { return !strings.HasSuffix(b, "|") }) {
+			t.Errorf("%q: %d responses lack bytes or end inside an append", how, len(bodies))
+		}
+	}
+}
+
+func TestSnapshotsByOffset(t *testing.T) {
+	s := serve(t, nil)
+	s.http.Client().CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	s.expect(s.do("GET", "doc?offset=snapshot", ""), http.StatusNotFound)
+	s.create("doc", binaryType, "abc")
+	s.expect(s.do("GET", "doc?offset=snapshot", ""), http.StatusTemporaryRedirect, "Location", "?offset=-1", "Cache-Control", "private, max-age=5")
+	s.expect(s.do("PUT", "__ds/snapshot/doc?offset="+offset(3), "ABC"), http.StatusNoContent)
+	s.push("doc", binaryType, "d", false)
+	at := "?offset=" + offset(3) + "_snapshot"
+	s.expect(s.do("GET", "doc?offset=snapshot&token=t", ""), http.StatusTemporaryRedirect, "Location", at+"&token=t", "Cache-Control", "no-store")
+	r := s.do("GET", "doc"+at, "")
+	if s.expect(r, http.StatusOK, hStreamNextOffset, offset(3)); r.body != "ABC" {
+		t.Errorf("the snapshot is %q", r.body)
+	}
+	for _, other := range []string{offset(2), offset(9), offsetOf(7, 3), "4782"} {
+		s.expect(s.do("GET", "doc?offset="+other+"_snapshot", ""), http.StatusNotFound)
+	}
+	s.expect(s.do("GET", "doc"+at+"&max_bytes=1", ""), http.StatusBadRequest)
+	s.expect(s.do("POST", "doc?offset=snapshot", "e", "Content-Type", binaryType), http.StatusBadRequest)
+}
+
+func TestATrimmedDocumentIsReadFromItsSnapshot(t *testing.T) {
+	s, settings := serveWith(t, namespace.Settings{Yjs: true}, nil)
+	s.store.Piece = 7
+	s.create("doc", binaryType, "abc")
+	snapshot := strings.Repeat("S", 300) // longer than what it replaces
+	s.expect(s.do("PUT", "__ds/snapshot/doc?offset="+offset(3), snapshot), http.StatusNoContent)
+	if r := s.do("GET", "doc?offset=-1", ""); r.body != "abc" {
+		t.Errorf("before the trim: %q", r.body)
+	}
+	s.expect(s.do("PUT", "__ds/retention/doc?offset="+offset(3), ""), http.StatusNoContent)
+	want := "\xac\x02" + snapshot
+	for _, update := range []string{"", "d"} {
+		if want += update; update != "" {
+			s.push("doc", binaryType, update, false)
+		}
+		for _, from := range []string{"doc?offset=-1", "doc?offset=" + offset(1)} {
+			for _, mode := range []string{"", "&live=long-poll", "&max_bytes=5"} {
+				r := s.do("GET", from+mode, "")
+				if s.expect(r, http.StatusOK, hSnapshotOffset, offset(3), hStreamNextOffset, offset(uint64(3+len(update)))); r.body != want {
+					t.Errorf("%s%s: %q", from, mode, r.body)
+				}
+			}
+			if got := s.binaryEvents(from); !slices.Equal(got, []string{want}) {
+				t.Errorf("SSE of %s: %q", from, got)
+			}
+		}
+	}
+	s.expect(s.do("GET", "doc?offset="+offsetOf(9, 1), ""), http.StatusGone)
+	s.expect(s.do("GET", "__ds/bootstrap/doc?after="+offset(1), ""), http.StatusGone)
+	settings.Store(&namespace.Settings{})
+	s.expect(s.do("GET", "doc?offset=-1", ""), http.StatusGone)
+}
+
+func TestADocumentThatLostUpdatesIsNotServedInPart(t *testing.T) {
+	s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
+	s.create("doc", binaryType, "abc")
+	if _, err := s.store.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: nameOf("doc"), ID: place(1, 0).Incarnation, Position: 1, Automatic: true}); err != nil {
+		t.Fatal(err)
+	}
+	s.expect(s.do("GET", "doc?offset=-1", ""), http.StatusGone)
+}
+
+func TestTheProviderLeavesAndReconnects(t *testing.T) {
+	for _, c := range []struct{ path, id string }{{"docs/a/b", "a/b-123"}, {"docs/caf%C3%A9", "caf\xe9-1"}, {"docs/a%20b", "a%20b-1"}} {
+		s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
+		s.create(c.path, binaryType, "")
+		s.expect(s.produce(c.path, c.id, 0, "a"), http.StatusOK, hProducerSeq, "0")
+		s.expect(s.produce(c.path, c.id, 1, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "", hIgnored, hStreamClosed, hStreamNextOffset, offset(1))
+		s.expect(s.produce(c.path, c.id, 0, "b"), http.StatusOK, hStreamNextOffset, offset(2))
+
+		s.expect(s.produce(c.path, "other-1", 0, "c", hStreamClosed, "true"), http.StatusOK, hStreamClosed, "", hIgnored, hStreamClosed)
+		s.expect(s.produce(c.path, "other-1", 0, "c"), http.StatusNoContent) // other producers are deduplicated
+		if r := s.do("GET", c.path, ""); r.body != "abc" {
+			t.Errorf("%s has %q", c.path, r.body)
+		}
+		s.expect(s.do("POST", c.path, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")
+		s.expect(s.produce("docs/missing", "missing-1", 0, "", hStreamClosed, "true"), http.StatusNotFound)
+	}
+}
+
+func TestProducersAreOrdinaryOutsideDocuments(t *testing.T) {
+	s, settings := serveWith(t, namespace.Settings{Yjs: true}, nil)
+	s.create("json", "application/json", "")
+	s.expect(s.produce("json", "json-1", 0, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")
+	settings.Store(&namespace.Settings{})
+	s.create("doc", binaryType, "")
+	s.expect(s.produce("doc", "doc-1", 0, "a"), http.StatusOK)
+	s.expect(s.produce("doc", "doc-1", 0, "a"), http.StatusNoContent)
+	s.expect(s.produce("doc", "doc-1", 1, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")
+}
