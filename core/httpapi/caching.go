@@ -85,7 +85,7 @@ func (c *caching) control(q *query, page *store.Page) []string {
 		return c.poll
 	case page.AtTail && !page.Info.Closed, page.Info.Expiry.TTL >= 0:
 		return c.tail
-	case q.earliest() && page.From > 0: // after a further trim, a cached page could return a trimmed next offset
+	case q.earliest() && page.From > 0, page.Info.Folded: // a trim or the next fold may invalidate a cached page's next offset
 		return c.tail
 	case page.Prepended(): // a newer snapshot changes the page
 		return c.tail

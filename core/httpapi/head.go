@@ -25,6 +25,7 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	h.ids.describeCreation(head, &info)
 	describeHistory(head, &info)
 	setSnapshot(head, &info)
+	describeFold(head, &info)
 	status, err := headStatus(w, r, &info)
 	if err == nil {
 		w.WriteHeader(status)

@@ -179,6 +179,7 @@ func setPosition(head http.Header, page *store.Page) {
 // flags:
 //   - c if the stream is closed at the end of the page;
 //   - m if more data follows;
+//   - f and the fold's incarnation if the page begins in the fold of a State stream;
 //   - n for NDJSON;
 //   - o if messages get offsets;
 //   - s if the page begins with the stream's snapshot;
@@ -200,6 +201,9 @@ func pageTag(page *store.Page, q *query) string {
 	case !page.UpToDate():
 		tag = append(tag, ":m"...)
 	}
+	if page.Info.Folded {
+		tag = strconv.AppendUint(append(tag, ":f"...), page.Info.Fold.ID, 10)
+	}
 	if page.Info.JSON && q.lines {
 		tag = append(tag, ":n"...)
 	}
@@ -219,7 +223,7 @@ func pageTag(page *store.Page, q *query) string {
 const hRetainedOffset = "Stream-Retained-Offset"
 
 func setRetainedOffset(head http.Header, info *stream.Info) {
-	head[hRetainedOffset] = []string{info.At(info.First).String()}
+	head[hRetainedOffset] = []string{info.Written(info.First).String()}
 }
 
 // describeStart sets Stream-Retained-Offset for a read from offset -1. Such a read starts at the earliest retained
@@ -230,6 +234,7 @@ func setRetainedOffset(head http.Header, info *stream.Info) {
 func describeStart(head http.Header, page *store.Page, q *query) {
 	if q.earliest() {
 		setRetainedOffset(head, &page.Info)
+		describeFold(head, &page.Info)
 	}
 	if page.Prepended() {
 		setSnapshot(head, &page.Info)

@@ -63,7 +63,7 @@ func (a *resumeAdvisor) suggestBootstrap(w http.ResponseWriter, r *http.Request,
 	head := w.Header()
 	setSnapshot(head, &info)
 	describeRetained(head, &info)
-	explainTrimmed(head, err, info.At(info.First))
+	explainTrimmed(head, err, info.Beginning())
 	head["Link"] = []string{"<" + a.public.base(r) + t.subresource(partBootstrap, "", tokenQuery(r)) + `>; rel="alternate"`}
 }
 

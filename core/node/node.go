@@ -258,7 +258,7 @@ func (n *Node) wireBuckets(nodeID string) {
 func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 	o := &n.options
 	events := &notifier{
-		o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry,
+		o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry, folder: n.folder,
 		rerouted: dirty.NewSet[uint32](),
 	}
 	n.host = &Host{

@@ -7,6 +7,7 @@ import (
 	"ursula/core/base/dirty"
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
+	"ursula/core/node/buckets"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -20,6 +21,7 @@ type notifier struct {
 	flusher *cold.Flusher
 	forks   *fork.Driver
 	expiry  *expiry
+	folder  *buckets.Folder
 	notices *forward.Notices // nil on a standalone node
 
 	// rerouted are the groups whose live readers must look again, because the leader, the state or the slots have changed.
@@ -66,6 +68,7 @@ func (o *observer) Applied(events []stream.Event, memory int64) {
 		o.forks.Removed(o.g.ID)
 	}
 	o.o.Publish(events)
+	o.folder.Applied(o.g, events)
 	if c := o.o.Cluster; c != nil && o.g.Leads() && o.g.IsOpen() {
 		c.Tails(o.g.ID, o.g.Raft.Term(), forReaders(events))
 	}

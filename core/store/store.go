@@ -76,7 +76,7 @@ type ReadRequest struct {
 }
 
 // StartMayMove reports whether r may begin later now than it does in an older state of the stream. Nodes tell readers of
-// the object store about a stream's first trim and about trims of closed streams, but not about every trim.
+// the object store about a stream's first trim and fold, and about those of closed streams, but not about every one.
 func (r *ReadRequest) StartMayMove(old *stream.Info) bool {
-	return r.Earliest && old.First > 0 && !old.Closed
+	return r.Earliest && (old.First > 0 || old.Fold.HasContent()) && !old.Closed
 }

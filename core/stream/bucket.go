@@ -110,7 +110,7 @@ func (m *Machine) bucketHasStreams(bucket string, now int64) (found bool) {
 			return false
 		}
 		seen++
-		found = s.pending || s.readable(now) == nil && !name.IsSnapshot() || seen == maxExamined
+		found = s.pending || s.readable(now) == nil && !name.isInternal() || seen == maxExamined
 		return !found
 	})
 	return found

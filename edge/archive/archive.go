@@ -20,6 +20,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/store"
+	"ursula/core/store/folded"
 	"ursula/core/store/page"
 	"ursula/core/stream"
 )
@@ -81,6 +82,15 @@ func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error
 // store.ErrUnavailable: what follows the last checkpoint of an open stream, and a name that may have
 // been made since.
 func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
+	return folded.Reader{Reader: written{r}}.Read(ctx, name, request)
+}
+
+// written is a Reader without folds.
+type written struct{ *Reader }
+
+// Read implements store.Reader.
+func (w written) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
+	r := w.Reader
 	f, info, err := r.find(ctx, name)
 	if err != nil {
 		return nil, err

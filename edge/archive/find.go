@@ -115,6 +115,9 @@ func (c *confirmed) check(info *stream.Info, now int64) error {
 
 // reaches returns an error if the bucket may not have what is asked for yet.
 func reaches(info *stream.Info, r *store.ReadRequest) error {
+	if info.Fold.HasContent() && r.Earliest || info.InFold(r.From) {
+		return nil
+	}
 	from := info.Resolve(r.From)
 	if r.Earliest && info.Snapshot == nil {
 		from = info.At(info.First)

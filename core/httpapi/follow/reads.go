@@ -128,5 +128,5 @@ func (rs *reads) resumeAt(ctx context.Context, s *Start, err error) (*stream.Off
 	case s.Earliest && info.Snapshot == nil: // a trim raced with the read; retry
 		return nil, store.ErrUnavailable
 	}
-	return new(info.At(info.First)), err
+	return new(info.Beginning()), err
 }
