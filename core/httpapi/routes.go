@@ -86,7 +86,7 @@ func resourceOf(u *url.URL, t target) resource {
 	case partBootstrap:
 		return resource{get: getBootstrap}
 	case partStreams:
-		if u != nil && u.Query().Has("live") {
+		if u != nil && isLive(u.Query()) {
 			return resource{get: followPrefix, head: getStreams, post: followList}
 		}
 		return resource{get: getStreams, head: getStreams, post: followList}
