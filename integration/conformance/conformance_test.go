@@ -12,6 +12,7 @@ import (
 	"ursula/integration/front"
 	"ursula/integration/harness"
 	"ursula/integration/s3server"
+	"ursula/integration/wire"
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }
@@ -60,8 +61,7 @@ func TestSuiteBehindACache(t *testing.T) {
 	RunQuick(t, front.Varnish(t, cache, strings.TrimPrefix(server.URL(), "http://")))
 }
 
-// TestSuiteInABucket runs the suite on the streams of a bucket that a client has made. Subscriptions are for streams of the
-// built-in one.
+// TestSuiteInABucket runs the suite at a bucket's short URLs, which have no subscriptions.
 func TestSuiteInABucket(t *testing.T) {
 	harness.ParallelBusy(t)
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: ServeFlags()})
@@ -75,6 +75,23 @@ func TestSuiteInABucket(t *testing.T) {
 	}
 	response.Body.Close()
 	RunQuick(t, rewritten(t, server.URL()), WithoutSubscriptions)
+}
+
+// TestSuiteAtTheRootOfABucket runs the suite with subscriptions. The server's usage shows where the suite has been.
+func TestSuiteAtTheRootOfABucket(t *testing.T) {
+	harness.ParallelBusy(t)
+	server := harness.Start(t, harness.Config{Engine: "memory", Args: ServeFlags()})
+	c := wire.New(server.URL())
+	if reply, err := c.Do(t.Context(), http.MethodPut, "/suite", nil); err != nil || reply.Status != http.StatusCreated {
+		t.Fatalf("create the bucket: %v, %v", reply, err)
+	}
+	RunAtRoot(t, server.URL(), "/v1/buckets/suite/stream/")
+	for bucket, used := range map[string]bool{"/suite": true, "/v1": false} {
+		reply, err := c.Do(t.Context(), http.MethodGet, bucket, nil)
+		if err != nil || reply.Status != http.StatusOK || strings.Contains(string(reply.Body), `"appends_total":0`) == used {
+			t.Errorf("%s: %s, %v", bucket, reply.Body, err)
+		}
+	}
 }
 
 // fromS3 has every byte leave memory as soon as it is in the store, while large bodies still

@@ -53,6 +53,14 @@ func RunQuick(t testing.TB, url string, env ...string) {
 	run(t, url, harness.Scale([]string{"--testNamePattern", "^(?!" + slowGroups + ")"}, nil), harness.Scale(slowTests, 0), env)
 }
 
+// RunAtRoot is RunQuick at another root than /v1/stream/. It also leaves out the one test that offers the server a
+// webhook on another host, whose refusal does not depend on the root.
+func RunAtRoot(t testing.TB, url, root string) {
+	t.Helper()
+	pattern := "^(?!.*rejects unsafe webhook URLs" + harness.Scale("|"+slowGroups, "") + ")"
+	run(t, url, []string{"--testNamePattern", pattern}, 1+harness.Scale(slowTests, 0), []string{"URSULA_TEST_ROOT=" + root})
+}
+
 func run(t testing.TB, url string, args []string, skipped int, env []string) {
 	t.Helper()
 	if slices.Contains(env, WithoutSubscriptions) {
