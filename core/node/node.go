@@ -241,6 +241,7 @@ func (n *Node) wireBuckets(nodeID string) {
 	if n.buckets == nil {
 		local.Cluster = buckets.Cluster{Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Clock: n.proposer.now}
 		local.Leftovers = buckets.Leftovers{Groups: n.groups, Proposer: n.proposer, Forks: n.forks, Logger: o.Logger}
+		local.Deleted = n.sweepSubscriptions
 		n.buckets = local
 	}
 	n.folder = buckets.NewFolder(buckets.FolderOptions{
@@ -422,10 +423,10 @@ func (n *Node) ClusterMetadata(key string) ClusterMetadata {
 
 // Metadata returns the metadata entries in which subscriptions keep their state.
 func (n *Node) Metadata() subscription.Metadata {
-	return subscriptionMetadata{groups: n.groups, proposer: n.proposer, policy: n.policy}
+	return subscriptionMetadata{groups: n.groups, proposer: n.proposer, policy: n.policy, buckets: n.buckets}
 }
 
-// Streams returns the built-in bucket's streams as subscriptions see them.
+// Streams returns the streams as subscriptions see them.
 func (n *Node) Streams() subscription.Streams {
 	return subscriptionStreams{groups: n.groups, reader: n.reader, writer: n.writer}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -22,6 +23,7 @@ type subscriptionMetadata struct {
 	groups   *replica.Set
 	proposer *proposer
 	policy   *buckets.Policy
+	buckets  buckets.Service
 }
 
 // Get implements subscription.Metadata.
@@ -112,12 +114,47 @@ func (r subscriptionMetadata) Commit(ctx context.Context, home string, batch str
 	return replica.Unavailable(err)
 }
 
-// Admit implements subscription.Metadata.
-func (r subscriptionMetadata) Admit(bytes int64) error {
-	return r.policy.Of(stream.DefaultBucket).Admit(r.policy.Used(stream.DefaultBucket), namespace.Used{Bytes: bytes})
+// Admit implements subscription.Metadata. It reads the settings of a bucket that a client created, because this node may
+// not have heard of it yet.
+func (r subscriptionMetadata) Admit(ctx context.Context, bucket string, bytes int64) error {
+	settings := r.policy.Of(bucket)
+	if bucket != stream.DefaultBucket {
+		b, err := r.buckets.Get(ctx, bucket)
+		if err != nil {
+			return err
+		}
+		settings = b.Settings
+	}
+	return settings.Admit(r.policy.Used(bucket), namespace.Used{Bytes: bytes})
 }
 
-// subscriptionStreams implements subscription.Streams with the streams of the built-in bucket.
+// BucketCreated implements subscription.Metadata.
+func (r subscriptionMetadata) BucketCreated(ctx context.Context, bucket string) (int64, error) {
+	b, err := r.buckets.Get(ctx, bucket)
+	return b.Created, err
+}
+
+// CachedBucketCreated implements subscription.Metadata.
+func (r subscriptionMetadata) CachedBucketCreated(bucket string) int64 {
+	return r.policy.Created(bucket)
+}
+
+// sweepTimeout is how long the deletion of a bucket waits for its subscriptions to be erased.
+const sweepTimeout = 5 * time.Second
+
+// sweepSubscriptions erases the subscriptions of a deleted bucket.
+func (n *Node) sweepSubscriptions(ctx context.Context, b namespace.Bucket) {
+	if n.groups.Level() < stream.ApplicationsLevel {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	if err := subscription.Sweep(ctx, n.Metadata(), b.Name, b.Created); err != nil {
+		n.options.Logger.Info("subscriptions of a deleted bucket are erased later", "bucket", b.Name, "error", err)
+	}
+}
+
+// subscriptionStreams implements subscription.Streams.
 type subscriptionStreams struct {
 	groups *replica.Set
 	reader store.Reader
@@ -198,7 +235,6 @@ func (s subscriptionStreams) Each(ctx context.Context, prefix string, visit func
 
 // List implements subscription.Streams. It reads one page from each of the cursor's first groups.
 func (s subscriptionStreams) List(ctx context.Context, prefix string, from subscription.Cursor) ([]stream.Info, subscription.Cursor, error) {
-	prefix = stream.DefaultBucket + "/" + prefix
 	if len(from) == 0 {
 		from = make(subscription.Cursor, s.groups.Map().Initial())
 		for id := range from {

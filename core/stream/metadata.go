@@ -26,6 +26,25 @@ func HomeOf(key string) string {
 	return ""
 }
 
+// SubscriptionID returns the id under which a bucket's subscription is known in the whole cluster, and in metadata
+// keys. local is the id that clients use. A valid one has no space, so a space can separate it from the bucket's name,
+// which is left out for the built-in bucket. An invalid one never yields the id of another bucket's subscription. This
+// mapping is part of the data format.
+func SubscriptionID(bucket, local string) string {
+	if bucket == DefaultBucket && !strings.Contains(local, " ") {
+		return local
+	}
+	return bucket + " " + local
+}
+
+// CutSubscriptionID undoes SubscriptionID.
+func CutSubscriptionID(id string) (bucket, local string) {
+	if bucket, local, found := strings.Cut(id, " "); found {
+		return bucket, local
+	}
+	return DefaultBucket, id
+}
+
 // inEachGroup reports whether the key is one for which every group keeps an entry of its own: the record of a named
 // backup (cold.BackupNote), or whether it may create streams in a bucket (Gate). A split copies such entries to the
 // child, and also leaves them in the parent.

@@ -117,7 +117,7 @@ func (c *FlushCandidate) size() int64 { return int64(c.To - c.From) }
 // Overhead is a bucket's usage other than its visible streams and their bytes. It counts toward the bucket's limits.
 type Overhead struct {
 	DeletedStreams int64 `json:",omitempty"` // deleted or expired streams that are kept for their forks
-	Subscriptions  int64 `json:",omitempty"` // only the built-in bucket has any
+	Subscriptions  int64 `json:",omitempty"`
 	MetadataBytes  int64 `json:",omitempty"` // size of stream attributes, and of the metadata entries of subscriptions
 }
 
@@ -157,16 +157,19 @@ func (all *overheads) countStream(s *state, sign int64) {
 	all.count(s.name.Bucket(), o, sign)
 }
 
-// countEntry adds the size of a subscription's metadata entry to the Overhead of the built-in bucket, or subtracts it
-// if sign is -1. Only that bucket has subscriptions. countEntry ignores all other metadata entries.
+// countEntry adds the size of a subscription's metadata entry to the Overhead of its bucket, or subtracts it if sign
+// is -1. countEntry ignores all other metadata entries.
 func (all *overheads) countEntry(key string, value []byte, sign int64) {
 	o := Overhead{MetadataBytes: int64(len(key) + len(value))}
-	switch kind, _, _ := strings.Cut(key, "/"); kind {
+	kind, rest, _ := strings.Cut(key, "/")
+	switch kind {
 	case "sub":
 		o.Subscriptions = 1
 	case "link", "finished":
 	default:
 		return
 	}
-	all.count(DefaultBucket, o, sign)
+	id, _, _ := strings.Cut(rest, "/")
+	bucket, _ := CutSubscriptionID(id)
+	all.count(bucket, o, sign)
 }

@@ -78,7 +78,7 @@ func (d *draft) list(ctx context.Context, b backlog) (next backlog, deleted wake
 	b.listing, b.paths = &l, slices.Clip(b.paths)
 	for listed := 0; listed < listStep && len(b.paths) < linkBatch; {
 		var infos []stream.Info
-		if infos, l.cursor, err = d.streams.List(ctx, wake.Prefix(d.head.Config.Pattern), l.cursor); err != nil {
+		if infos, l.cursor, err = d.streams.List(ctx, inBucket(d.head, wake.Prefix(d.head.Config.Pattern)), l.cursor); err != nil {
 			return b, nil, wrap("list streams", err)
 		}
 		for _, info := range infos {

@@ -168,7 +168,7 @@ func (c *chaos) wantAllAcknowledged(id string) {
 	for _, link := range d.Streams {
 		acked[link.Path] = link.Acked.Position
 	}
-	c.check(c.streams.Each(context.Background(), "events/", func(info stream.Info) bool {
+	c.check(c.streams.Each(context.Background(), "v1/events/", func(info stream.Info) bool {
 		path := info.Name.Path()
 		if strings.HasPrefix(path, "events/") && acked[path] != info.Tail {
 			c.t.Errorf("%s acknowledged %d of %d bytes of %s: %+v", id, acked[path], info.Tail, path, d.Subscription)

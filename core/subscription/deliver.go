@@ -1,6 +1,7 @@
 package subscription
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -85,7 +86,7 @@ func (m *Manager) carry(ctx context.Context, d *delivery) (event *stream.Offset,
 	if err != nil && !errors.Is(err, errSuperseded) {
 		m.options.Log.Warn("wake was not delivered", "id", head.ID, "generation", head.Generation, "error", err)
 	}
-	if err := m.conclude(m.ctx, head, sent, err); err != nil && !errors.Is(err, errSuperseded) {
+	if err := m.conclude(m.ctx, head, sent, err); err != nil && !errors.Is(err, errSuperseded) && !errors.Is(err, ErrNotFound) {
 		m.options.Log.Warn("outcome of a wake was not recorded", "id", head.ID, "error", err)
 		_ = backoff.Sleep(ctx, unrecordedPause) // the record has no time for the next attempt
 		return nil, false
@@ -201,15 +202,11 @@ type wakeEvent struct {
 }
 
 func (m *Manager) announce(ctx context.Context, head wake.Subscription) (sent, error) {
-	message, err := json.Marshal(wakeEvent{"wake", head.ID, head.Trigger, head.Generation, now()})
+	message, err := json.Marshal(wakeEvent{"wake", head.LocalID(), head.Trigger, head.Generation, now()})
 	if err != nil {
 		return sent{}, wrap("encode wake event", err)
 	}
-	name, err := stream.MakeName(stream.DefaultBucket, head.Config.WakeStream)
-	if err != nil {
-		return sent{}, err
-	}
-	end, err := m.streams.Append(ctx, name, message)
+	end, err := m.streams.Append(ctx, wakeStreamOf(head), message)
 	if err != nil {
 		return sent{}, wrap("append wake event", err)
 	}
@@ -232,6 +229,9 @@ func (m *Manager) request(ctx context.Context, d *draft) (sent, error) {
 	if err != nil {
 		return sent{}, err
 	}
+	if orphan, err := m.isOrphan(ctx, d.head); orphan || err != nil { // the tails may be those of a later bucket
+		return sent{}, cmp.Or(err, errSuperseded)
+	}
 	request, err := m.compose(ctx, d.head, views)
 	if err != nil {
 		return sent{}, err
@@ -246,19 +246,19 @@ func (m *Manager) compose(ctx context.Context, head wake.Subscription, views []w
 		return webhook.Request{}, err
 	}
 	body, err := json.Marshal(notification{
-		SubscriptionID: head.ID, WakeID: head.WakeID, Generation: head.Generation,
+		SubscriptionID: head.LocalID(), WakeID: head.WakeID, Generation: head.Generation,
 		Streams:       present(views),
-		CallbackURL:   head.Base + "/subscriptions/" + url.PathEscape(head.ID) + "/callback",
+		CallbackURL:   head.Base + "/subscriptions/" + url.PathEscape(head.LocalID()) + "/callback",
 		CallbackToken: token,
 	})
 	if err != nil {
 		return webhook.Request{}, wrap("encode notification", err)
 	}
-	signature, err := m.keys.Signature(ctx, time.Now(), body)
+	signature, err := m.keysOf(head).Signature(ctx, time.Now(), body)
 	return webhook.Request{URL: head.Config.WebhookURL, Signature: signature, Body: body}, err
 }
 
 func (m *Manager) token(ctx context.Context, head wake.Subscription) (string, error) {
 	grant := keys.Grant{Subscription: head.ID, Generation: head.Generation, WakeID: head.WakeID}
-	return m.keys.Issue(ctx, grant, time.Now().Add(m.options.TokenTTL))
+	return m.keysOf(head).Issue(ctx, grant, time.Now().Add(m.options.TokenTTL))
 }

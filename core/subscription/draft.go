@@ -108,8 +108,25 @@ func wrap(operation string, err error) error {
 // another change succeeded.
 const maxConflicts = 64
 
-// load reads a subscription. It returns ErrNotFound if there is none.
+// load reads a subscription. It returns ErrNotFound if there is none, or if it is an orphan, which it erases.
 func (m *Manager) load(ctx context.Context, id string) (*draft, error) {
+	for range maxConflicts {
+		d, err := m.read(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		if orphan, err := m.isOrphan(ctx, d.head); !orphan {
+			return d, err
+		}
+		if err := erase(ctx, m.metadata, id, d.version); err != nil && !errors.Is(err, stream.ErrMetadataConflict) {
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("%w: %q", ErrContended, id)
+}
+
+// read reads a subscription's record. It returns ErrNotFound if there is none.
+func (m *Manager) read(ctx context.Context, id string) (*draft, error) {
 	d := m.blank()
 	value, version, err := m.metadata.Get(ctx, Home(id), headKey(id))
 	if err != nil {
@@ -289,7 +306,7 @@ func (d *draft) readTails(ctx context.Context, paths []string) error {
 		if _, known := d.tails[path]; known {
 			continue
 		}
-		name, err := stream.MakeName(stream.DefaultBucket, path)
+		name, err := nameOf(d.head, path)
 		if err != nil {
 			return err
 		}
@@ -355,15 +372,15 @@ func (d *draft) view(link wake.Link, info stream.Info, exists bool) (view wake.V
 	return wake.View{Link: next, Info: info}, true
 }
 
-// patterns returns the subscription's pattern and the paths of its explicit links.
+// patterns returns the subscription's pattern and the paths of its explicit links, each after its bucket.
 func (d *draft) patterns(ctx context.Context) (all []string, err error) {
 	if d.head.Config.Pattern != "" {
-		all = append(all, d.head.Config.Pattern)
+		all = append(all, inBucket(d.head, d.head.Config.Pattern))
 	}
 	links, err := d.all(ctx)
 	for _, link := range links {
 		if link.Explicit {
-			all = append(all, link.Path)
+			all = append(all, inBucket(d.head, link.Path))
 		}
 	}
 	return all, err

@@ -192,7 +192,7 @@ func (d *draft) backfill(ctx context.Context) error {
 		return d.mark(ctx, info)
 	}
 	var failure error
-	err := d.streams.Each(ctx, wake.Prefix(d.head.Config.Pattern), func(info stream.Info) bool {
+	err := d.streams.Each(ctx, inBucket(d.head, wake.Prefix(d.head.Config.Pattern)), func(info stream.Info) bool {
 		failure = visit(info.Name.Path(), info)
 		return failure == nil
 	})

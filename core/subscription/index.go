@@ -3,9 +3,11 @@ package subscription
 import (
 	"strings"
 	"time"
+
+	"ursula/core/stream"
 )
 
-// index maps a stream's path to the entries whose patterns may match it. It is a tree
+// index maps a stream's name to the entries whose patterns may match it. It is a tree
 // of path segments, so a lookup takes time by the length of the path and not by the
 // number of subscriptions. It may find too many entries, never too few.
 type index struct {
@@ -106,7 +108,9 @@ type entry struct {
 	term       uint64   // in which this node leads its metadata entries
 	patterns   []string // in the index; never changed in place
 	tenant     string
-	wakeStream string // that is followed for it
+	wakeStream stream.Name // that is followed for it
+
+	bucketCreated int64 // at the last reconciliation
 
 	dirty   dirty // for the next reconciliation
 	judging dirty // of the reconciliation under way

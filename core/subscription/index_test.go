@@ -65,7 +65,7 @@ func TestKeysCoverWhatAPatternSelects(t *testing.T) {
 	paths := []string{"a", "b", "a/b", "a/b/c", "a/c", "ab", "b/a", "a/*"}
 	for _, pattern := range []string{"a", "*", "**", "a/*", "a/**", "a/b/**", "a/*/c", "**/c", "a/b"} {
 		f, queue := feed.New(feed.Options{}), feed.NewQueue(len(paths))
-		f.Follow(queue).Add(keysOf([]string{pattern})...)
+		f.Follow(queue).Add(keysOf([]string{"v1/" + pattern})...)
 		for _, path := range paths {
 			f.Publish([]stream.Event{{Name: stream.Name("v1/" + path), ID: 1}, {Name: stream.Name("other/" + path), ID: 1}})
 			changes, _ := queue.Take()

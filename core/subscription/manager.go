@@ -17,6 +17,7 @@
 //     wake id and record version;
 //   - a subscription has one delivery under way at a time;
 //   - the streams' actual tails decide whether work is pending, never reports;
+//   - a subscription sees only the streams of its bucket, and ends with it;
 //   - an endpoint that hangs does not delay others for long.
 //
 // Package wake has the rules, keys the secrets, and webhook the HTTP client. Reports of
@@ -40,7 +41,7 @@ import (
 )
 
 // Manager serves the requests about all subscriptions, and drives those whose metadata entries
-// this node leads. Methods may be called concurrently.
+// this node leads. Methods may be called concurrently. The ids that they take come from stream.SubscriptionID.
 type Manager struct {
 	metadata Metadata
 	streams  Streams
@@ -141,7 +142,11 @@ type Stats struct {
 // Stats returns the current numbers. It does not wait.
 func (m *Manager) Stats() Stats { return Stats{Driven: m.driven.Load(), Failed: m.failed.Load()} }
 
-// Keys returns the public keys that verify webhook signatures.
-func (m *Manager) Keys(ctx context.Context) (jose.JSONWebKeySet, error) {
-	return m.keys.Public(ctx, time.Now())
+// Keys returns the public keys that verify the signatures of a bucket's webhooks. Errors wrap stream.ErrNoBucket.
+func (m *Manager) Keys(ctx context.Context, bucket string) (jose.JSONWebKeySet, error) {
+	ring, err := m.currentKeys(ctx, bucket)
+	if err != nil {
+		return jose.JSONWebKeySet{}, err
+	}
+	return ring.Public(ctx, time.Now())
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
@@ -60,7 +61,7 @@ func TestCreateRefuses(t *testing.T) {
 			{strings.Repeat("x", 129), valid, wake.ErrInvalid},
 			{"s", hook, webhook.ErrRejected},
 		} {
-			_, _, err := w.Create(context.Background(), c.id, base, c.config)
+			_, _, err := w.Create(context.Background(), stream.SubscriptionID(stream.DefaultBucket, c.id), base, c.config)
 			w.wantErr(err, c.want)
 		}
 	})

@@ -58,6 +58,9 @@ const patrol = time.Minute
 // levelPoll is the interval at which the scheduler checks the feature version, until that is marksLevel.
 const levelPoll = time.Second
 
+// orphanPoll is the interval at which the scheduler looks for subscriptions whose bucket is deleted.
+const orphanPoll = 5 * time.Second
+
 func (o Options) withDefaults() Options {
 	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	if o.HandOver == nil {
@@ -106,9 +109,15 @@ type Metadata interface {
 	// split moves meanwhile may be visited twice. The calls of visit do not overlap.
 	ListCluster(ctx context.Context, prefix string, visit Visit) error
 
-	// Admit returns an error that wraps stream.ErrBucketFull if the built-in bucket has no
-	// room for so many more bytes of entries. It does not wait.
-	Admit(bytes int64) error
+	// Admit returns an error that wraps stream.ErrBucketFull if a bucket has no
+	// room for so many more bytes of entries.
+	Admit(ctx context.Context, bucket string, bytes int64) error
+
+	// BucketCreated returns when a bucket was created, linearizably, or an error that wraps stream.ErrNoBucket.
+	BucketCreated(ctx context.Context, bucket string) (int64, error)
+
+	// CachedBucketCreated is BucketCreated as this node last heard it, or 0. It does not wait.
+	CachedBucketCreated(bucket string) int64
 
 	// Commit applies the batch to home's group as a whole, or returns an error
 	// that wraps stream.ErrMetadataConflict and changes nothing. Other errors
@@ -120,13 +129,13 @@ type Metadata interface {
 // kept but not modified.
 type Visit func(key string, value []byte, version uint64) bool
 
-// Streams are the streams of the built-in bucket.
+// Streams are the streams of all buckets.
 type Streams interface {
 	// Tails returns the state of each stream, linearizably; the zero Info when clients
 	// cannot read it.
 	Tails(ctx context.Context, names []stream.Name) ([]stream.Info, error)
 
-	// Each visits the live streams of the built-in bucket whose paths begin with
+	// Each visits the live streams whose names, bucket included, begin with
 	// prefix, in any order, until visit returns false. A stream that lives throughout
 	// the call is visited.
 	Each(ctx context.Context, prefix string, visit func(stream.Info) bool) error

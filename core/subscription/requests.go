@@ -17,14 +17,18 @@ import (
 // (created is then false). Streams that exist are linked at their tails. The
 // base is the absolute URL of the control root, for callbacks; confirming with
 // another one replaces it. scope is the client's Scope. Errors wrap wake.ErrInvalid,
-// webhook.ErrRejected, ErrExists or ErrLimit.
+// webhook.ErrRejected, stream.ErrNoBucket, ErrExists or ErrLimit.
 func (m *Manager) Create(ctx context.Context, id, base string, config wake.Config, scope ...string) (d Description, created bool, err error) {
 	config, err = m.admit(id, config)
 	if err != nil {
 		return d, false, err
 	}
+	head := wake.New(id, base, config, now())
+	if head.BucketCreated, err = m.bucketCreated(ctx, head.Bucket()); err != nil {
+		return d, false, err
+	}
 	for range maxConflicts {
-		created, err = m.createOrConfirm(ctx, wake.New(id, base, config, now()), config.Streams, scope)
+		created, err = m.createOrConfirm(ctx, head, config.Streams, Scope(scope).share(head.Bucket()))
 		if !errors.Is(err, stream.ErrMetadataConflict) {
 			break
 		}
@@ -38,12 +42,17 @@ func (m *Manager) Create(ctx context.Context, id, base string, config wake.Confi
 
 // admit checks everything that needs no metadata entries.
 func (m *Manager) admit(id string, config wake.Config) (wake.Config, error) {
-	if err := checkID(id); err != nil {
+	_, local := stream.CutSubscriptionID(id)
+	if err := checkID(local); err != nil {
 		return config, err
 	}
 	config, err := config.Normalise()
-	if err == nil && config.Type == wake.Webhook {
+	switch {
+	case err != nil:
+	case config.Type == wake.Webhook:
 		err = m.options.Sender.CheckURL(config.WebhookURL)
+	default: // the bucket's name counts toward the length
+		_, err = nameOf(wake.Subscription{ID: id}, config.WakeStream)
 	}
 	return config, err
 }
@@ -69,7 +78,7 @@ func (m *Manager) createOrConfirm(ctx context.Context, head wake.Subscription, e
 }
 
 func (m *Manager) create(ctx context.Context, head wake.Subscription, explicit []string, scope Scope) error {
-	if err := m.checkRoom(ctx, scope); err != nil {
+	if err := m.checkRoom(ctx, head.Bucket(), scope); err != nil {
 		return err
 	}
 	d := m.blank()
@@ -80,7 +89,7 @@ func (m *Manager) create(ctx context.Context, head wake.Subscription, explicit [
 	}
 	err := d.backfill(ctx)
 	if err == nil {
-		err = d.checkQuota(0)
+		err = d.checkQuota(ctx, 0)
 	}
 	if err != nil {
 		return err
@@ -132,24 +141,29 @@ func (m *Manager) Describe(ctx context.Context, id string) (Description, error) 
 		e := s.entries[id]
 		description.Stalled = e != nil && (e.stalled || e.unrecorded)
 	})
-	description.KeyID, err = m.keys.KeyID(ctx)
+	description.KeyID, err = m.keysOf(d.head).KeyID(ctx)
 	return description, err
 }
 
 // Query selects a page of subscriptions.
 type Query struct {
+	Bucket string
 	Scope  Scope
 	Prefix string // of their ids
 	After  string // id after which the page begins
 	Limit  int    // positive
 }
 
-// Select returns a page of the cluster's subscriptions in the order of their ids, and whether there are more. One that
-// exists throughout the call is listed; the groups are not read at one instant.
+// Select returns a page of a bucket's subscriptions in the order of their ids, and whether there are more. One that
+// exists throughout the call is listed; the groups are not read at one instant. Errors wrap stream.ErrNoBucket.
 func (m *Manager) Select(ctx context.Context, q Query) (found []wake.Subscription, more bool, err error) {
+	created, err := m.bucketCreated(ctx, q.Bucket)
+	if err != nil {
+		return nil, false, err
+	}
 	records := make(map[string][]byte)
-	err = m.metadata.ListCluster(ctx, headKey(q.narrowestPrefix()), func(key string, value []byte, _ uint64) bool {
-		if id := strings.TrimPrefix(key, headPrefix); id > q.After && q.Scope.covers(id) {
+	err = m.metadata.ListCluster(ctx, headKey(stream.SubscriptionID(q.Bucket, q.narrowestPrefix())), func(key string, value []byte, _ uint64) bool {
+		if bucket, id := stream.CutSubscriptionID(strings.TrimPrefix(key, headPrefix)); bucket == q.Bucket && id > q.After && q.Scope.covers(id) {
 			records[id] = value
 		}
 		return true
@@ -157,15 +171,19 @@ func (m *Manager) Select(ctx context.Context, q Query) (found []wake.Subscriptio
 	if err != nil {
 		return nil, false, wrap("list", err)
 	}
-	ids := slices.Sorted(maps.Keys(records))
-	for _, id := range ids[:min(len(ids), q.Limit)] {
+	for _, id := range slices.Sorted(maps.Keys(records)) {
 		head, err := wake.DecodeSubscription(records[id])
-		if err != nil {
+		switch {
+		case err == nil && head.BucketCreated != created: // an orphan
+		case len(found) == q.Limit:
+			return found, true, nil
+		case err != nil:
 			return nil, false, wrap("list", err)
+		default:
+			found = append(found, head)
 		}
-		found = append(found, head)
 	}
-	return found, len(ids) > q.Limit, nil
+	return found, false, nil
 }
 
 // narrowestPrefix returns a prefix of all ids that the query selects, so that a tenant's list does not read those of others.
@@ -190,7 +208,7 @@ func (m *Manager) AddStreams(ctx context.Context, id string, paths []string) err
 		if err := d.linkExplicit(ctx, paths); err != nil {
 			return err
 		}
-		return d.checkQuota(before)
+		return d.checkQuota(ctx, before)
 	})
 }
 
@@ -259,7 +277,7 @@ func (m *Manager) Delete(ctx context.Context, id string) error {
 		if err != nil || version == 0 {
 			return wrap("read", err)
 		}
-		if err = m.erase(ctx, id, version); !errors.Is(err, stream.ErrMetadataConflict) {
+		if err = erase(ctx, m.metadata, id, version); !errors.Is(err, stream.ErrMetadataConflict) {
 			m.tell(func(s *scheduler) { s.entry(id).cancel() })
 			m.changed(id)
 			return err
@@ -268,13 +286,13 @@ func (m *Manager) Delete(ctx context.Context, id string) error {
 	return fmt.Errorf("%w: %q", ErrContended, id)
 }
 
-func (m *Manager) erase(ctx context.Context, id string, version uint64) error {
+func erase(ctx context.Context, metadata Metadata, id string, version uint64) error {
 	batch := stream.MetadataBatch{
 		Checks: []stream.MetadataCheck{{Key: headKey(id), Version: version}},
 		Sets:   []stream.MetadataSet{{Key: headKey(id)}},
 	}
 	for _, prefix := range []string{linksKey(id), blocksKey(id)} {
-		err := m.metadata.List(ctx, Home(id), prefix, func(key string, _ []byte, _ uint64) bool {
+		err := metadata.List(ctx, Home(id), prefix, func(key string, _ []byte, _ uint64) bool {
 			batch.Sets = append(batch.Sets, stream.MetadataSet{Key: key})
 			return true
 		})
@@ -282,5 +300,5 @@ func (m *Manager) erase(ctx context.Context, id string, version uint64) error {
 			return wrap("delete", err)
 		}
 	}
-	return wrap("delete", m.metadata.Commit(ctx, Home(id), batch))
+	return wrap("delete", metadata.Commit(ctx, Home(id), batch))
 }

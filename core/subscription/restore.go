@@ -16,12 +16,13 @@ func Restore(key string, value []byte, find func(stream.Name) (stream.Info, erro
 	if !ok {
 		return nil, nil
 	}
-	_, path, _ := strings.Cut(rest, "/")
+	id, path, _ := strings.Cut(rest, "/")
+	bucket, _ := stream.CutSubscriptionID(id)
 	link, err := wake.DecodeLink(path, value)
 	if err != nil {
 		return nil, err
 	}
-	name, err := stream.MakeName(stream.DefaultBucket, path)
+	name, err := stream.MakeName(bucket, path)
 	if err != nil {
 		return nil, err
 	}
@@ -34,4 +35,17 @@ func Restore(key string, value []byte, find func(stream.Name) (stream.Info, erro
 	}
 	link.Acked = info.Resume(link.Acked)
 	return link.Encode(), nil
+}
+
+// BucketCreated returns the newest creation time of a bucket that its subscriptions in these groups record, or 0. A
+// restore that has lost the bucket's own entry gives it this time, so that it keeps its subscriptions and keys.
+func BucketCreated(groups []*stream.Machine, bucket string) (created int64) {
+	for _, m := range groups {
+		m.EachMetadata(headKey(stream.SubscriptionID(bucket, "")), func(_ string, value []byte, _ uint64) bool {
+			head, _ := wake.DecodeSubscription(value) // its driver reports the error
+			created = max(created, head.BucketCreated)
+			return true
+		})
+	}
+	return created
 }

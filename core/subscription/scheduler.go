@@ -18,7 +18,7 @@ type scheduler struct {
 	*Manager
 	entries     map[string]*entry
 	index       index
-	wakeStreams map[string]*wakeStream // by path
+	wakeStreams map[stream.Name]*wakeStream
 
 	reconciling *slots
 	handingOver *slots
@@ -30,7 +30,7 @@ type scheduler struct {
 func newScheduler(m *Manager) *scheduler {
 	deliveries := m.options.Limits.Deliveries
 	return &scheduler{
-		Manager: m, entries: make(map[string]*entry), wakeStreams: make(map[string]*wakeStream),
+		Manager: m, entries: make(map[string]*entry), wakeStreams: make(map[stream.Name]*wakeStream),
 		reconciling: newSlots(workers), handingOver: newSlots(workers),
 		events: newSlots(deliveries), webhooks: newSlots(deliveries), retries: newSlots(deliveries),
 	}
@@ -39,6 +39,8 @@ func newScheduler(m *Manager) *scheduler {
 func (s *scheduler) run() {
 	level := time.NewTicker(levelPoll)
 	defer level.Stop()
+	orphans := time.NewTicker(orphanPoll)
+	defer orphans.Stop()
 	for {
 		select {
 		case <-level.C:
@@ -46,6 +48,8 @@ func (s *scheduler) run() {
 				level.Stop()
 				s.resumeFull()
 			}
+		case <-orphans.C:
+			s.findOrphans()
 		case <-s.ctx.Done():
 			for _, e := range s.entries {
 				s.file(e, nil)
@@ -83,8 +87,7 @@ func (s *scheduler) collect() {
 	changes, gap := s.hints.Take()
 	due := make(map[*entry]struct{})
 	for name, change := range changes {
-		path := name.Path()
-		w, wanted := s.wakeStreams[path]
+		w, wanted := s.wakeStreams[name]
 		if wanted && w.replaced(change) {
 			for e := range w.entries {
 				if !e.idle {
@@ -92,8 +95,8 @@ func (s *scheduler) collect() {
 				}
 			}
 		}
-		s.index.find(path, func(e *entry) {
-			e.dirty.add(path)
+		s.index.find(string(name), func(e *entry) {
+			e.dirty.add(name.Path())
 			if e.idle || e.wantsLinks() && !e.busy && !e.stalled {
 				due[e], wanted = struct{}{}, wanted || e.idle
 			}
@@ -163,7 +166,7 @@ func (s *scheduler) file(e *entry, patterns []string) {
 // keysOf returns keys that cover the streams which patterns select, and perhaps others.
 func keysOf(patterns []string) (keys []feed.Key) {
 	for _, pattern := range patterns {
-		fixed, _, wild := strings.Cut(stream.DefaultBucket+"/"+pattern, "*")
+		fixed, _, wild := strings.Cut(pattern, "*")
 		if wild {
 			keys = append(keys, feed.Prefix(fixed))
 		}
@@ -239,7 +242,8 @@ func (s *scheduler) reconciled(e *entry, o outcome, err error) {
 		e.backlog, e.tenant, e.failing = o.backlog, o.head.Tenant, o.head.Failure() != ""
 		e.room = max(s.options.Limits.Links-o.head.Links, 0)
 		e.unrecorded = e.unrecorded && o.head.Phase == wake.Waking
-		s.watch(e, o.head.Config.WakeStream)
+		e.bucketCreated = o.head.BucketCreated
+		s.watch(e, wakeStreamOf(o.head))
 	}
 	s.count(e)
 	e.busy, e.judging = false, dirty{}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+
+	"ursula/core/stream"
 )
 
 // Scope is the ids that a client may use: whole ids, and prefixes followed by "*". An empty scope is every id.
@@ -14,6 +17,15 @@ import (
 type Scope []string
 
 func (s Scope) isAll() bool { return len(s) == 0 || slices.Contains(s, "*") }
+
+// share returns the scope by which the client's subscriptions in a bucket are limited. A bucket other than the built-in
+// one is one tenant.
+func (s Scope) share(bucket string) Scope {
+	if bucket == stream.DefaultBucket {
+		return s
+	}
+	return Scope{stream.SubscriptionID(bucket, "*")}
+}
 
 // tenant returns a short name for the scope, or "" if it is every id.
 func (s Scope) tenant() string {
@@ -35,14 +47,16 @@ func (s Scope) covers(id string) bool {
 // fewer than are free, so it takes at most half of what the others leave.
 //
 // The scheduler may still count deleted subscriptions, so near a limit the metadata entries are counted.
-func (m *Manager) checkRoom(ctx context.Context, scope Scope) error {
+func (m *Manager) checkRoom(ctx context.Context, bucket string, scope Scope) error {
 	limit, driven := m.options.Limits.Subscriptions, int(m.driven.Load())
 	if 2*driven < limit || scope.isAll() && driven < limit {
 		return nil
 	}
 	var total, own int
 	err := m.metadata.ListAll(ctx, headPrefix, func(key string, _ []byte, _ uint64) bool {
-		if total++; scope.covers(strings.TrimPrefix(key, headPrefix)) {
+		total++
+		id := strings.TrimPrefix(key, headPrefix)
+		if in, _ := stream.CutSubscriptionID(id); in == bucket && scope.covers(id) {
 			own++
 		}
 		return true
@@ -59,9 +73,9 @@ func (m *Manager) checkRoom(ctx context.Context, scope Scope) error {
 	return nil
 }
 
-// checkQuota asks whether the built-in bucket has room for the entries that a client's request adds. Links that a pattern
+// checkQuota asks whether the bucket has room for the entries that a client's request adds. Links that a pattern
 // finds later are never refused for the quota, because a worker must be woken to drain a full bucket.
-func (d *draft) checkQuota(linksBefore int) error {
+func (d *draft) checkQuota(ctx context.Context, linksBefore int) error {
 	if d.version != 0 && d.head.Links <= linksBefore {
 		return nil
 	}
@@ -76,8 +90,8 @@ func (d *draft) checkQuota(linksBefore int) error {
 	for _, set := range batch.Sets {
 		size += len(set.Key) + len(set.Value)
 	}
-	if err := d.metadata.Admit(int64(size)); err != nil {
+	if err = d.metadata.Admit(ctx, d.head.Bucket(), int64(size)); errors.Is(err, stream.ErrBucketFull) {
 		return fmt.Errorf("%w: %w", ErrLimit, err)
 	}
-	return nil
+	return err
 }

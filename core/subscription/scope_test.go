@@ -65,6 +65,7 @@ func TestListSelectsByScopeAndPrefix(t *testing.T) {
 			{subscription.Query{Scope: []string{"b"}, Limit: 1}, []string{"b"}, false},
 			{subscription.Query{Scope: []string{"b-*", "a-1"}, Limit: 5}, []string{"a-1", "b-1"}, false},
 		} {
+			c.query.Bucket = "v1"
 			found, more, err := w.Select(context.Background(), c.query)
 			var ids []string
 			for _, s := range found {

@@ -51,27 +51,34 @@ type wakeStream struct {
 	entries     map[*entry]struct{}
 }
 
-// watch follows an entry's wake stream instead of the one before. path is "" for none.
-func (s *scheduler) watch(e *entry, path string) {
-	if path == e.wakeStream {
+// watch follows an entry's wake stream instead of the one before. name is "" for none.
+func (s *scheduler) watch(e *entry, name stream.Name) {
+	if name == e.wakeStream {
 		return
 	}
-	key := func(path string) feed.Key { return feed.Stream(stream.Name(stream.DefaultBucket + "/" + path)) }
 	if w := s.wakeStreams[e.wakeStream]; w != nil {
 		if delete(w.entries, e); len(w.entries) == 0 {
 			delete(s.wakeStreams, e.wakeStream)
-			s.follower.Remove(key(e.wakeStream))
+			s.follower.Remove(feed.Stream(e.wakeStream))
 		}
 	}
-	if e.wakeStream = path; path == "" {
+	if e.wakeStream = name; name == "" {
 		return
 	}
-	if s.wakeStreams[path] == nil {
-		s.wakeStreams[path] = &wakeStream{entries: make(map[*entry]struct{})}
-		s.follower.Add(key(path))
+	if s.wakeStreams[name] == nil {
+		s.wakeStreams[name] = &wakeStream{entries: make(map[*entry]struct{})}
+		s.follower.Add(feed.Stream(name))
 		s.hints.Unmute()
 	}
-	s.wakeStreams[path].entries[e] = struct{}{}
+	s.wakeStreams[name].entries[e] = struct{}{}
+}
+
+// wakeStreamOf returns the name of a subscription's wake stream, or "" if it has none.
+func wakeStreamOf(head wake.Subscription) stream.Name {
+	if head.Config.WakeStream == "" {
+		return ""
+	}
+	return stream.Name(inBucket(head, head.Config.WakeStream))
 }
 
 // replaced records a report, and says whether the stream may be another one than before, or gone.

@@ -138,7 +138,7 @@ func (m *Manager) Release(ctx context.Context, id string, r Report) error {
 
 // report checks the token first: without one, nobody learns which subscriptions exist.
 func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Report) (nextWake bool, err error) {
-	grant, err := m.keys.Verify(ctx, r.Token, time.Now())
+	grant, err := m.verify(ctx, id, r.Token)
 	if err != nil {
 		return false, err
 	}
@@ -164,6 +164,19 @@ func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Repor
 		return err
 	})
 	return nextWake, err
+}
+
+// verify returns the content of a token that the subscription's bucket has issued.
+func (m *Manager) verify(ctx context.Context, id, token string) (keys.Grant, error) {
+	bucket, _ := stream.CutSubscriptionID(id)
+	ring, err := m.currentKeys(ctx, bucket)
+	switch {
+	case errors.Is(err, stream.ErrNoBucket):
+		return keys.Grant{}, keys.ErrTokenInvalid
+	case err != nil:
+		return keys.Grant{}, err
+	}
+	return ring.Verify(ctx, token, time.Now())
 }
 
 // wakeForUnlinked stages a wake for streams that have waited for room or were created during the lease. The next

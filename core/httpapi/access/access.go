@@ -45,8 +45,8 @@ const (
 	// in their Authorization header, and webhook receivers read jwks.json without any token.
 	Subscribe Operation = "subscribe"
 
-	// Scope asks which subscriptions a client may use. The policy answers in Grant.Subscriptions. The name passed to
-	// Allow is "bucket/__ds/subscriptions".
+	// Scope asks which of a bucket's subscriptions a client may use. The policy answers in Grant.Subscriptions.
+	// The name passed to Allow is "bucket/__ds/subscriptions".
 	//
 	// A request that lists or creates subscriptions is checked twice: for Subscribe, and then for Scope. It counts only
 	// once against the client's limits.

@@ -9,7 +9,6 @@ import (
 
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
-	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
 )
@@ -55,7 +54,7 @@ type signingDocument struct {
 
 func document(d subscription.Description, base string) subscriptionDocument {
 	doc := subscriptionDocument{
-		ID: d.ID, SubscriptionID: d.ID, Type: d.Config.Type,
+		ID: d.LocalID(), SubscriptionID: d.LocalID(), Type: d.Config.Type,
 		Pattern: optional(d.Config.Pattern), WakeStream: optional(d.Config.WakeStream),
 		Streams: linkDocuments(d.Streams), LeaseTTL: d.Config.LeaseTTL,
 		CreatedAt: time.UnixMilli(d.Created).UTC().Format("2006-01-02T15:04:05.000Z"),
@@ -140,7 +139,7 @@ func summarise(s wake.Subscription) summary {
 
 // scope asks the access policy which subscription ids the client may use.
 func (h *handler) scope(r *http.Request) (subscription.Scope, error) {
-	grant, err := httpapi.Ask(h.options.Access, r, access.Scope, stream.DefaultBucket+"/__ds/subscriptions")
+	grant, err := httpapi.Ask(h.options.Access, r, access.Scope, bucketOf(r)+"/__ds/subscriptions")
 	if err != nil {
 		return nil, err
 	}
@@ -150,7 +149,7 @@ func (h *handler) scope(r *http.Request) (subscription.Scope, error) {
 
 // list serves GET subscriptions.
 func (h *handler) list(w http.ResponseWriter, r *http.Request) error {
-	var q subscription.Query
+	q := subscription.Query{Bucket: bucketOf(r)}
 	var err error
 	if q.Prefix, q.After, q.Limit, err = httpapi.ParseList(r.URL.Query()); err != nil {
 		return fmt.Errorf("%w: %w", wake.ErrInvalid, err)
@@ -164,7 +163,7 @@ func (h *handler) list(w http.ResponseWriter, r *http.Request) error {
 	}
 	page := listDocument{Subscriptions: make([]summary, len(found)), More: more}
 	for i, s := range found {
-		page.Subscriptions[i], page.Next = summarise(s), s.ID
+		page.Subscriptions[i], page.Next = summarise(s), s.LocalID()
 	}
 	writeJSON(w, http.StatusOK, page)
 	return nil

@@ -1,4 +1,4 @@
-// Package control serves the subscription API below /v1/stream/__ds/ (PROTOCOL.md 6 and 7). Through it, clients manage
+// Package control serves the subscription API below __ds/ of each root (PROTOCOL.md 6 and 7). Through it, clients manage
 // subscriptions, workers claim and acknowledge wakes (notifications that streams have new data), and webhook receivers
 // get the public keys that verify webhook signatures.
 //
@@ -8,6 +8,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -30,7 +31,7 @@ import (
 
 // Subscriptions performs the operations of the subscription API. See *subscription.Manager for what each method does.
 type Subscriptions interface {
-	Keys(ctx context.Context) (jose.JSONWebKeySet, error)
+	Keys(ctx context.Context, bucket string) (jose.JSONWebKeySet, error)
 
 	Create(ctx context.Context, id, base string, config wake.Config, scope ...string) (d subscription.Description, created bool, err error)
 	Select(ctx context.Context, q subscription.Query) (found []wake.Subscription, more bool, err error)
@@ -45,8 +46,11 @@ type Subscriptions interface {
 	Release(ctx context.Context, id string, r subscription.Report) error
 }
 
-// Root is the URL path below which this package serves requests. The path has no trailing slash.
-const Root = httpapi.Root + "__ds"
+// segment follows a root of the protocol in the paths that this package serves.
+const segment = "__ds"
+
+// Root is the URL path of the built-in bucket's subscription API. The path has no trailing slash.
+const Root = httpapi.Root + segment
 
 // Options configure a handler. Access is required.
 type Options struct {
@@ -98,18 +102,20 @@ func routes() []route {
 	}
 }
 
-// New returns the handler of all paths below Root. Do not strip Root from the paths of the requests passed to it.
+// New returns the handler of all paths below __ds. Do not strip anything from the paths of the requests passed to it.
 func New(subscriptions Subscriptions, options Options) http.Handler {
 	if options.Log == nil {
 		options.Log = slog.New(slog.DiscardHandler)
 	}
 	h := &handler{subscriptions, options}
 	mux := http.NewServeMux()
-	for _, r := range routes() {
-		mux.Handle(r.method+" "+Root+r.pattern, h.wrap(r.serve))
-	}
-	for pattern, allowed := range methods() {
-		mux.Handle(Root+pattern, h.wrap(refuseMethod(allowed)))
+	for _, root := range []string{httpapi.Root, httpapi.AliasRoot, httpapi.RootOf("{bucket}")} {
+		for _, r := range routes() {
+			mux.Handle(r.method+" "+root+segment+r.pattern, h.wrap(r.serve))
+		}
+		for pattern, allowed := range methods() {
+			mux.Handle(root+segment+pattern, h.wrap(refuseMethod(allowed)))
+		}
 	}
 	mux.Handle("/", h.wrap(refusePath))
 	return mux
@@ -140,18 +146,29 @@ func refusePath(*handler, http.ResponseWriter, *http.Request) error { return err
 
 func (h *handler) wrap(serve func(*handler, http.ResponseWriter, *http.Request) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := serve(h, w, r); err != nil {
+		// The access policy was asked about the decoded path. With an escaped slash in the bucket's place, that names
+		// another subscription than the router has found.
+		if strings.Contains(r.PathValue("bucket"), "/") {
+			h.refuse(w, r, errPath)
+		} else if err := serve(h, w, r); err != nil {
 			h.refuse(w, r, err)
 		}
 	})
 }
 
-// base returns the absolute URL of Root, from which the URLs of callbacks and of jwks.json are built. A webhook
+// bucketOf returns the bucket of the root that a request is below.
+func bucketOf(r *http.Request) string { return cmp.Or(r.PathValue("bucket"), stream.DefaultBucket) }
+
+// idOf returns the cluster-wide id of the subscription that a request names.
+func idOf(r *http.Request) string { return stream.SubscriptionID(bucketOf(r), r.PathValue("id")) }
+
+// base returns the absolute URL of __ds in the request's root, for the URLs of callbacks and of jwks.json. A webhook
 // receiver sends its wake's token to the callback URL, and trusts the keys in jwks.json. A client that could choose the
 // host could thus steal tokens or supply its own keys. So base ignores a client's Host and X-Forwarded headers.
 func (h *handler) base(r *http.Request) string {
+	root, _, _, _ := httpapi.CutRoot(r.URL.Path)
 	if h.options.PublicURL != "" {
-		return strings.TrimSuffix(h.options.PublicURL, "/") + Root
+		return strings.TrimSuffix(h.options.PublicURL, "/") + root + segment
 	}
 	scheme, host := "http://", Arrival(r)
 	if h.options.TLS {
@@ -160,7 +177,7 @@ func (h *handler) base(r *http.Request) string {
 	if h.options.Proxied {
 		host = r.Host
 	}
-	return scheme + host + Root
+	return scheme + host + root + segment
 }
 
 // Arrival returns the "host:port" at which a client reached this server, for use in callback URLs. It uses the local
@@ -198,6 +215,7 @@ var errorTable = problem.Access(
 	problem.On(errMethod, http.StatusMethodNotAllowed, "method-not-allowed"),
 	problem.On(errPath, http.StatusNotFound, "not-found"),
 	problem.On(stream.ErrNotFound, http.StatusNotFound, "stream-not-found"),
+	problem.On(stream.ErrNoBucket, http.StatusNotFound, "bucket-not-found"),
 	problem.On(webhook.ErrRejected, http.StatusBadRequest, "webhook-url-rejected"),
 	problem.On(wake.ErrInvalidOffset, http.StatusConflict, "invalid-offset"),
 	problem.On(wake.ErrInvalid, http.StatusBadRequest, "invalid-request"),

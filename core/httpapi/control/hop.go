@@ -8,7 +8,9 @@ import (
 	"net/url"
 	"strings"
 
+	"ursula/core/httpapi"
 	"ursula/core/httpapi/problem"
+	"ursula/core/stream"
 	"ursula/core/subscription"
 )
 
@@ -59,9 +61,10 @@ func NewHop(leader func(home string) (node string, here bool),
 //   - no leader is known. If the local handler has to write to the group, it then waits for a leader.
 func (h *Hop) Or(here http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rest, about := strings.CutPrefix(r.URL.Path, Root+"/subscriptions/")
+		_, bucket, path, _ := httpapi.CutRoot(r.URL.Path)
+		rest, about := strings.CutPrefix(path, segment+"/subscriptions/")
 		if id, _, _ := strings.Cut(rest, "/"); about && id != "" {
-			if node, local := h.leader(subscription.Home(id)); !local && node != "" {
+			if node, local := h.leader(subscription.Home(stream.SubscriptionID(bucket, id))); !local && node != "" {
 				h.pass(w, r, node)
 				return
 			}

@@ -6,15 +6,15 @@ import (
 
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
-	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
 
 // allow checks that the client may read the streams that the subscription's configuration names, and may append to the
 // stream that receives the subscription's notifications (config.WakeStream).
 func (h *handler) allow(r *http.Request, config wake.Config) error {
+	r = access.Further(r)
 	ask := func(op access.Operation, path string) error {
-		grant, err := httpapi.Ask(h.options.Access, r, op, stream.DefaultBucket+"/"+wake.NormalisePath(path))
+		grant, err := httpapi.Ask(h.options.Access, r, op, bucketOf(r)+"/"+wake.NormalisePath(path))
 		if err == nil {
 			grant.End()
 		}
@@ -53,7 +53,7 @@ func (h *handler) create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	base := h.base(r)
-	d, created, err := h.subscriptions.Create(r.Context(), r.PathValue("id"), base, config, scope...)
+	d, created, err := h.subscriptions.Create(r.Context(), idOf(r), base, config, scope...)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (h *handler) create(w http.ResponseWriter, r *http.Request) error {
 
 // describe serves GET subscriptions/{id}.
 func (h *handler) describe(w http.ResponseWriter, r *http.Request) error {
-	d, err := h.subscriptions.Describe(r.Context(), r.PathValue("id"))
+	d, err := h.subscriptions.Describe(r.Context(), idOf(r))
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func (h *handler) describe(w http.ResponseWriter, r *http.Request) error {
 
 // remove serves DELETE subscriptions/{id}.
 func (h *handler) remove(w http.ResponseWriter, r *http.Request) error {
-	return noContent(w, h.subscriptions.Delete(r.Context(), r.PathValue("id")))
+	return noContent(w, h.subscriptions.Delete(r.Context(), idOf(r)))
 }
 
 // addStreams serves POST subscriptions/{id}/streams.
@@ -93,13 +93,13 @@ func (h *handler) addStreams(w http.ResponseWriter, r *http.Request) error {
 	if err := h.allow(r, wake.Config{Streams: body.Streams}); err != nil {
 		return err
 	}
-	return noContent(w, h.subscriptions.AddStreams(r.Context(), r.PathValue("id"), body.Streams))
+	return noContent(w, h.subscriptions.AddStreams(r.Context(), idOf(r), body.Streams))
 }
 
 // removeStream serves DELETE subscriptions/{id}/streams/{path}. The router percent-decodes {path} once, so a client may
 // write the slashes in it either as "/" or as "%2F".
 func (h *handler) removeStream(w http.ResponseWriter, r *http.Request) error {
-	return noContent(w, h.subscriptions.RemoveStream(r.Context(), r.PathValue("id"), r.PathValue("path")))
+	return noContent(w, h.subscriptions.RemoveStream(r.Context(), idOf(r), r.PathValue("path")))
 }
 
 // claim serves POST subscriptions/{id}/claim.
@@ -108,7 +108,7 @@ func (h *handler) claim(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &body); err != nil {
 		return err
 	}
-	claim, err := h.subscriptions.Claim(r.Context(), r.PathValue("id"), body.Worker)
+	claim, err := h.subscriptions.Claim(r.Context(), idOf(r), body.Worker)
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (h *handler) ack(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	next, err := h.subscriptions.Ack(r.Context(), r.PathValue("id"), report)
+	next, err := h.subscriptions.Ack(r.Context(), idOf(r), report)
 	if err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (h *handler) callback(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	next, err := h.subscriptions.Callback(r.Context(), r.PathValue("id"), report)
+	next, err := h.subscriptions.Callback(r.Context(), idOf(r), report)
 	if err != nil {
 		return err
 	}
@@ -156,12 +156,12 @@ func (h *handler) release(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return noContent(w, h.subscriptions.Release(r.Context(), r.PathValue("id"), report))
+	return noContent(w, h.subscriptions.Release(r.Context(), idOf(r), report))
 }
 
 // keys serves GET jwks.json.
 func (h *handler) keys(w http.ResponseWriter, r *http.Request) error {
-	set, err := h.subscriptions.Keys(r.Context())
+	set, err := h.subscriptions.Keys(r.Context(), bucketOf(r))
 	if err != nil {
 		return err
 	}

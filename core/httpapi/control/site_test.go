@@ -20,16 +20,17 @@ type object = map[string]any
 
 // site is a server of the control paths over streams in memory.
 type site struct {
-	t       *testing.T
-	streams *subscriptiontest.Streams
-	url     string // of the control root
+	t        *testing.T
+	streams  *subscriptiontest.Streams
+	metadata *subscriptiontest.Metadata
+	url      string // of the control root
 }
 
 func newSite(t *testing.T, options control.Options) *site {
 	t.Helper()
-	streams := subscriptiontest.NewStreams()
+	streams, metadata := subscriptiontest.NewStreams(), subscriptiontest.NewMetadata()
 	sender := webhook.NewClient(webhook.Policy{AllowLoopback: true}, nil, nil)
-	m, err := subscription.Open(subscriptiontest.NewMetadata(), streams, subscription.Options{
+	m, err := subscription.Open(metadata, streams, subscription.Options{
 		Sender: sender, Feed: streams.Feed(), Limits: subscription.Limits{Subscriptions: 3, Links: 1500},
 	})
 	if err != nil {
@@ -38,7 +39,7 @@ func newSite(t *testing.T, options control.Options) *site {
 	options.Access = access.AllowAll{}
 	server := httptest.NewServer(control.New(m, options))
 	t.Cleanup(func() { server.Close(); m.Close(); sender.Close() })
-	return &site{t, streams, server.URL + control.Root}
+	return &site{t, streams, metadata, server.URL + control.Root}
 }
 
 // do sends a request and returns the status, the body and the headers.

@@ -61,6 +61,9 @@ func NewPolicy(o PolicyOptions) *Policy {
 // Of returns the settings of a bucket.
 func (p *Policy) Of(bucket string) namespace.Settings { return p.known.Load().buckets[bucket].Settings }
 
+// Created returns when a bucket was created, or 0 if it is unknown.
+func (p *Policy) Created(bucket string) int64 { return p.known.Load().buckets[bucket].Created }
+
 // IsPublic reports whether the streams of a bucket can be read without a credential.
 func (p *Policy) IsPublic(bucket string) bool { return bool(p.Of(bucket).PublicRead) }
 

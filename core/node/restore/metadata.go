@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"strings"
 
 	"ursula/core/cold"
@@ -81,7 +82,7 @@ func restoreBuckets(groups []*stream.Machine, now int64) error {
 		})
 	}
 	for bucket, n := range streams {
-		entry := namespace.Restored(bucket, now)
+		entry := namespace.Restored(bucket, cmp.Or(subscription.BucketCreated(groups, bucket), now), now)
 		_, version := groups[0].Metadata(entry.Key)
 		var err error
 		switch {

@@ -285,7 +285,7 @@ func (l *life) restore() {
 	}
 	l.node = open(l.t, l.bucket.options(l.t, l.disk))
 	listed := make(map[stream.Name]bool)
-	err = l.node.Streams().Each(l.t.Context(), "", func(i stream.Info) bool {
+	err = l.node.Streams().Each(l.t.Context(), "v1/", func(i stream.Info) bool {
 		if listed[i.Name] {
 			l.t.Errorf("%s is there twice", i.Name)
 		}

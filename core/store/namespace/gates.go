@@ -120,6 +120,9 @@ func (r Registry) tryDelete(ctx context.Context, name string, follows *uint64) (
 	}
 	shut.Gate = stream.GateGone
 	_, _ = r.Cluster.Tell(ctx, shut) // a group that does not hear of it keeps a few bytes
+	if r.Deleted != nil {
+		r.Deleted(ctx, b)
+	}
 	return true, nil
 }
 

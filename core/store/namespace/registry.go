@@ -74,6 +74,8 @@ const keys = "bucket/" // of the entries
 type Registry struct {
 	Cluster   Cluster
 	Leftovers Leftovers // optional
+	// Deleted is called after a bucket is deleted, to free what else belonged to it. A crash may prevent the call. Optional.
+	Deleted func(ctx context.Context, b Bucket)
 }
 
 // Leftovers are the streams of a bucket that clients can no longer see: expired ones, and deleted ones that
@@ -203,9 +205,9 @@ func (b Bucket) entry() stream.MetadataSet {
 	return stream.MetadataSet{Key: keys + b.Name, Value: value}
 }
 
-// Restored returns the metadata entry of a bucket whose own one is lost, at a time in Unix milliseconds.
-func Restored(name string, now int64) stream.MetadataSet {
-	return Bucket{Name: name, Epoch: uint64(now), Created: now}.entry()
+// Restored returns the metadata entry of a bucket whose own one is lost. Times are in Unix milliseconds.
+func Restored(name string, created, now int64) stream.MetadataSet {
+	return Bucket{Name: name, Epoch: uint64(now), Created: created}.entry()
 }
 
 // next gives b an epoch after its own, and after another one that a gate follows.

@@ -5,6 +5,8 @@
 // restart. The first use creates them by compare-and-set. Every use reads the record, so
 // a change applies everywhere when its commit returns.
 //
+// The record has the keys of the built-in bucket. Those of other buckets are derived from them, and are not stored.
+//
 // The record can list retired public keys, which stay published while a request that they
 // signed may still be verified. The server has no operation that rotates the signing key.
 //
@@ -15,7 +17,9 @@ import (
 	"context"
 	"crypto"
 	"crypto/ed25519"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -65,6 +69,16 @@ func decode(record []byte) (keySet, error) {
 }
 
 func (s keySet) encode() ([]byte, error) { return json.Marshal(s) }
+
+// derive returns the keys with a label. They reveal neither s nor the keys with other labels.
+func (s keySet) derive(label string) keySet {
+	from := func(key []byte) []byte {
+		mac := hmac.New(sha256.New, key)
+		mac.Write([]byte(label))
+		return mac.Sum(nil)
+	}
+	return newSet(from(s.Secret), from(s.Seed))
+}
 
 func (s keySet) private() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(s.Seed) }
 
@@ -118,10 +132,20 @@ type Metadata interface {
 // Ring gives access to the keys. It may be used concurrently.
 type Ring struct {
 	metadata Metadata
+	label    string // from which a bucket's keys are derived; "" for the built-in bucket
 }
 
 // NewRing returns a ring over metadata entries. It reads nothing yet.
-func NewRing(metadata Metadata) *Ring { return &Ring{metadata} }
+func NewRing(metadata Metadata) *Ring { return &Ring{metadata: metadata} }
+
+// Of returns the ring of the bucket that has this name and was created at this time, in Unix milliseconds. Its tokens
+// and signatures are invalid in every other bucket, also in a later one of the same name.
+func (r *Ring) Of(bucket string, created int64) *Ring {
+	if bucket == stream.DefaultBucket {
+		return NewRing(r.metadata)
+	}
+	return &Ring{r.metadata, "bucket " + bucket + " " + strconv.FormatInt(created, 10)}
+}
 
 // load returns the keys. It creates them if there are none.
 func (r *Ring) load(ctx context.Context) (keySet, uint64, error) {
@@ -132,6 +156,9 @@ func (r *Ring) load(ctx context.Context) (keySet, uint64, error) {
 		}
 		if version != 0 {
 			set, err := decode(record)
+			if r.label != "" {
+				set = set.derive(r.label)
+			}
 			return set, version, err
 		}
 		err = r.commit(ctx, newSet(newSeed(), newSeed()), 0)

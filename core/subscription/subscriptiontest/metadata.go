@@ -21,6 +21,7 @@ type Metadata struct {
 	version uint64
 	reads   int
 	values  map[string]record
+	buckets map[string]int64 // creation times
 }
 
 type record struct {
@@ -30,7 +31,7 @@ type record struct {
 
 // NewMetadata returns no metadata entries.
 func NewMetadata() *Metadata {
-	return &Metadata{term: 1, level: stream.Level, values: make(map[string]record)}
+	return &Metadata{term: 1, level: stream.Level, values: make(map[string]record), buckets: make(map[string]int64)}
 }
 
 // Get implements subscription.Metadata.
@@ -114,7 +115,32 @@ func (r *Metadata) ListCluster(ctx context.Context, prefix string, visit subscri
 }
 
 // Admit implements subscription.Metadata. There is always room.
-func (r *Metadata) Admit(int64) error { return nil }
+func (r *Metadata) Admit(context.Context, string, int64) error { return nil }
+
+// SetBucket sets the creation time of a bucket. 0 deletes the bucket.
+func (r *Metadata) SetBucket(bucket string, created int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.buckets[bucket] = created
+}
+
+// BucketCreated implements subscription.Metadata.
+func (r *Metadata) BucketCreated(_ context.Context, bucket string) (int64, error) {
+	if err := r.fail("bucket", bucket); err != nil {
+		return 0, err
+	}
+	if created := r.CachedBucketCreated(bucket); created != 0 {
+		return created, nil
+	}
+	return 0, stream.ErrNoBucket
+}
+
+// CachedBucketCreated implements subscription.Metadata.
+func (r *Metadata) CachedBucketCreated(bucket string) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.buckets[bucket]
+}
 
 // Term implements subscription.Metadata. A subscription's home is the key of its
 // record, and each Hide begins a term.
@@ -178,8 +204,8 @@ func (r *Metadata) Keys(prefix string) []string {
 	return keys
 }
 
-// Fail has ask be asked before every later operation: "get", "list" or "commit",
-// with the key or prefix. Its error is returned instead. After a commit it is asked
+// Fail has ask be asked before every later operation: "get", "list", "bucket" or "commit",
+// with the key, prefix or bucket. Its error is returned instead. After a commit it is asked
 // about "committed": the change is made, and nobody knows.
 func (r *Metadata) Fail(ask func(operation, key string) error) {
 	r.mu.Lock()

@@ -159,7 +159,7 @@ func (s *Streams) Each(_ context.Context, prefix string, visit func(stream.Info)
 	s.mu.Lock()
 	infos := make([]stream.Info, 0, len(s.live))
 	for _, info := range s.live {
-		if strings.HasPrefix(info.Name.Path(), prefix) {
+		if strings.HasPrefix(string(info.Name), prefix) {
 			infos = append(infos, info)
 		}
 	}
@@ -185,7 +185,7 @@ func (s *Streams) List(_ context.Context, prefix string, from subscription.Curso
 	defer s.mu.Unlock()
 	var names []stream.Name
 	for name := range s.live {
-		if strings.HasPrefix(name.Path(), prefix) && (len(from) == 0 || name >= from[0].First) {
+		if strings.HasPrefix(string(name), prefix) && (len(from) == 0 || name >= from[0].First) {
 			names = append(names, name)
 		}
 	}
@@ -260,8 +260,13 @@ func (s *Streams) fail(operation, path string) error {
 	return ask(operation, path)
 }
 
+// nameOf returns the name for a path in the built-in bucket, or for "/bucket/path".
 func nameOf(path string) stream.Name {
-	name, err := stream.MakeName(stream.DefaultBucket, path)
+	bucket := stream.DefaultBucket
+	if name, found := strings.CutPrefix(path, "/"); found {
+		bucket, path, _ = strings.Cut(name, "/")
+	}
+	name, err := stream.MakeName(bucket, path)
 	if err != nil {
 		panic("subscriptiontest: " + err.Error())
 	}

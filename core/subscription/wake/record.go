@@ -18,6 +18,7 @@ var ErrRecord = errors.New("unreadable subscription record")
 const (
 	recordVersion = 1
 	markedVersion = 2 // of a subscription with marks, which a reader must not overlook
+	bucketVersion = 3 // of a subscription outside the built-in bucket, with or without marks
 	linkVersion   = 2
 	blockVersion  = 1
 )
@@ -33,7 +34,10 @@ func (s Subscription) Encode() ([]byte, error) {
 }
 
 func (s Subscription) version() int {
-	if s.Blocks > 0 {
+	switch {
+	case s.BucketCreated != 0:
+		return bucketVersion
+	case s.Blocks > 0:
 		return markedVersion
 	}
 	return recordVersion

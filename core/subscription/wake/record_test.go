@@ -69,6 +69,19 @@ func TestGoldenSubscriptionWithMarks(t *testing.T) {
 	}
 }
 
+// Version 3 is for subscriptions outside the built-in bucket.
+func TestGoldenSubscriptionInABucket(t *testing.T) {
+	s := wake.Subscription{
+		ID: stream.SubscriptionID("acme", "sub-1"), Hash: "0a1b", Created: 1778324210000, BucketCreated: 1778324200000, Blocks: 3,
+		Config: wake.Config{Type: wake.PullWake, Pattern: "jobs/*", WakeStream: "wakes", LeaseTTL: 30_000}, Phase: wake.Idle,
+	}
+	want := golden(t, "subscription.v3.json")
+	back, err := wake.DecodeSubscription([]byte(want))
+	if record, _ := s.Encode(); err != nil || string(record)+"\n" != want || !reflect.DeepEqual(back, s) {
+		t.Errorf("record %s, decoded %+v, %v", record, back, err)
+	}
+}
+
 // The addresses of marks are part of the format.
 func TestGoldenMarks(t *testing.T) {
 	info := stream.Info{Name: "v1/jobs/1", ID: (5*1024+9)*stream.MaxGroups + 7, Tail: 3}

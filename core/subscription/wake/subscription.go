@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/stream"
 )
 
 // Phase is the state of a subscription's current wake.
@@ -38,7 +39,7 @@ const (
 // Subscription is the replicated state of one subscription apart from its
 // cursors. Times are Unix milliseconds, 0 meaning none.
 type Subscription struct {
-	ID      string `json:"id"`
+	ID      string `json:"id"`   // see stream.SubscriptionID
 	Base    string `json:"base"` // URL of the control root, for callbacks
 	Config  Config `json:"config"`
 	Hash    string `json:"hash"`
@@ -48,6 +49,8 @@ type Subscription struct {
 	Blocks   int    `json:"blocks,omitempty"`   // number of blocks with marks of finished streams
 	Overflow bool   `json:"overflow,omitempty"` // streams wait for a link
 	Tenant   string `json:"tenant,omitempty"`   // whose share of the node's slots it uses
+
+	BucketCreated int64 `json:"bucket_created_at,omitempty"` // 0 in the built-in bucket
 
 	Generation uint64 `json:"generation"`
 	Phase      Phase  `json:"phase"`
@@ -67,6 +70,18 @@ func New(id, base string, config Config, now int64) Subscription {
 	hash := config.Hash()
 	config.Streams = nil // the links have them
 	return Subscription{ID: id, Base: base, Config: config, Hash: hash, Created: now, Phase: Idle}
+}
+
+// Bucket returns the bucket that the subscription and its streams belong to.
+func (s Subscription) Bucket() string {
+	bucket, _ := stream.CutSubscriptionID(s.ID)
+	return bucket
+}
+
+// LocalID returns the id that clients know, which is unique in the bucket.
+func (s Subscription) LocalID() string {
+	_, local := stream.CutSubscriptionID(s.ID)
+	return local
 }
 
 // Failing reports whether the last delivery failed.

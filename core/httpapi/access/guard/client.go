@@ -27,7 +27,7 @@ func (c *client) expired(now time.Time) bool { return !c.until.IsZero() && !now.
 
 // grant returns what all grants for the client's credential have in common.
 func (c *client) grant() access.Grant {
-	return access.Grant{Client: c.name, Until: c.until, Private: true, Signed: c.grants.Signed(), Subscriptions: c.grants.Subscriptions()}
+	return access.Grant{Client: c.name, Until: c.until, Private: true, Signed: c.grants.Signed()}
 }
 
 // client builds the client value for a principal: it looks up which permissions and which limits the current rules give

@@ -120,6 +120,9 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		grant.Done = acquired.release
 	}
 	switch {
+	case op == access.Scope:
+		bucket, _, _ := strings.Cut(name, "/")
+		grant.Subscriptions = who.grants.Subscriptions(bucket)
 	case further:
 	case op == access.Read && r.Method == http.MethodGet:
 		grant.Watch = g.leases.watch(s, read)
@@ -222,15 +225,10 @@ func (g *Guard) hasSecret(r *http.Request) bool {
 	return secret != "" && subtle.ConstantTimeCompare([]byte(secret), []byte(access.Credential(r))) == 1
 }
 
-// subscriptions is the path prefix of subscription requests. isSnapshotOrTrim needs it, because two kinds of PUT
-// request are checked for access.Append: one that publishes a stream snapshot, and one that creates a subscription
-// which appends its wakes to a stream. Only the path tells them apart.
-const subscriptions = "/v1/stream/__ds/subscriptions/"
-
 // isSnapshotOrTrim reports whether a request publishes a stream snapshot or trims a stream. Both are PUT requests. A
 // snapshot is authorized as access.Append, and a trim as access.Delete.
 func isSnapshotOrTrim(r *http.Request, op access.Operation) bool {
-	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete) && !strings.HasPrefix(r.URL.Path, subscriptions)
+	return r.Method == http.MethodPut && (op == access.Append || op == access.Delete)
 }
 
 const transaction = "/$transaction"

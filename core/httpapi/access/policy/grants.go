@@ -43,8 +43,8 @@ type grant struct {
 // Grants are the permissions of one principal.
 type Grants struct {
 	streams       []grant
-	prefix        grant    // set only by a signed URL for a prefix; the prefix may end in the middle of a path segment
-	subscriptions []string // each is a subscription id, or an id prefix followed by "*"
+	prefix        grant // set only by a signed URL for a prefix; the prefix may end in the middle of a path segment
+	subscriptions []subscriptionGrant
 	administer    bool
 	single        bool // set by a signed URL for one stream; denies ReadAll, even if the stream's name has wildcards
 }
@@ -62,7 +62,7 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	case access.Follow:
 		return nil
 	case access.Scope:
-		return allowedIf(len(g.subscriptions) > 0)
+		return allowedIf(len(g.Subscriptions(bucketOf(name))) > 0)
 	case access.Subscribe:
 		return allowedIf(g.maySubscribe(name))
 	case access.ReadAll:
@@ -135,24 +135,4 @@ func allowedIf(allowed bool) error {
 		return nil
 	}
 	return access.ErrDenied
-}
-
-// maySubscribe reports whether the principal may use a path of the subscription API. To list subscriptions, the
-// principal needs a permission for at least one subscription id. To use "bucket/__ds/subscriptions/ID" or a path below
-// it, the principal needs a permission for that ID.
-func (g *Grants) maySubscribe(name string) bool {
-	if name == DefaultBucket+"/__ds/subscriptions" {
-		return len(g.subscriptions) > 0
-	}
-	_, id, _ := strings.Cut(name, "/__ds/subscriptions/")
-	id, _, _ = strings.Cut(id, "/")
-	if id == "" {
-		return false
-	}
-	for _, known := range g.subscriptions {
-		if beginning, open := strings.CutSuffix(known, "*"); id == known || open && strings.HasPrefix(id, beginning) {
-			return true
-		}
-	}
-	return false
 }

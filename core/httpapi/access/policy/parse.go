@@ -24,7 +24,8 @@ type file struct {
 // Parse parses a policy file. If several rules are invalid, the returned error describes all of them.
 func Parse(text []byte) (*Rules, error) {
 	f, numbers, err := DecodeLists[file](text, Lists{
-		Items: []string{"may", "streams", "subscriptions"}, Alternatives: []string{"credential", "subject", "group", "bucket"},
+		Items:        []string{"may", "streams", "subscriptions", "bucket-subscriptions"},
+		Alternatives: []string{"credential", "subject", "group", "bucket"},
 	})
 	if err != nil {
 		return nil, err
@@ -104,7 +105,12 @@ func (a *Allow) check() (rule allowRule, err error) {
 	if a.Credential == SignedURL {
 		return rule, errors.New("credential: a signed URL permits only what its claims say; only [[limit]] applies to it")
 	}
-	rule = allowRule{who: a.Who, subscriptions: a.Subscriptions}
+	rule = allowRule{who: a.Who, subscriptions: a.subscriptionGrants()}
+	for _, pattern := range a.BucketSubscriptions {
+		if err := checkIDPattern(pattern); err != nil {
+			return rule, fmt.Errorf("bucket-subscriptions: %q: %w", pattern, err)
+		}
+	}
 	if a.isEmpty() {
 		return rule, errors.New(`nobody is named: give a subject, a group, claims or a credential; subject = "*" is each valid credential`)
 	}
@@ -124,7 +130,7 @@ func (a *Allow) check() (rule allowRule, err error) {
 		rule.streams, err = grants(a.Bucket, a.Streams, may)
 	case len(a.Streams) > 0:
 		err = errors.New("may does not say what is allowed with streams: read, append, create, delete or manage")
-	case !rule.administer && len(a.Subscriptions) == 0:
+	case !rule.administer && len(rule.subscriptions) == 0:
 		err = errors.New("may and subscriptions are empty: nothing is allowed")
 	}
 	return rule, err
@@ -174,7 +180,7 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 			note(err != nil, "allow", i, "subscriptions: %q is taken literally: %v", pattern, err)
 		}
 		note(len(rule.Subscriptions) > 0 && !slices.Contains([]string{"", DefaultBucket, anyBucket}, rule.Bucket), "allow", i,
-			"subscriptions: bucket %q does not restrict them; all subscriptions belong to the bucket %s", rule.Bucket, DefaultBucket)
+			"subscriptions: bucket %q does not restrict them; they are those of the bucket %s, and bucket-subscriptions grants those of the rule's bucket", rule.Bucket, DefaultBucket)
 		note(slices.Contains(rule.May, "administer") && rule.Bucket != "" && rule.Bucket != anyBucket, "allow", i,
 			"bucket %q does not restrict administer, which is for the whole cluster", rule.Bucket)
 	}

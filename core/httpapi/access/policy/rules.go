@@ -30,7 +30,7 @@ type Rules struct {
 type allowRule struct {
 	who           Who
 	streams       []grant
-	subscriptions []string
+	subscriptions []subscriptionGrant
 	administer    bool
 }
 
@@ -38,7 +38,7 @@ type allowRule struct {
 // with streams, buckets and subscriptions.
 func Default() *Rules {
 	all := []grant{{streamSet{anyBucket, true}, read | appends | create | remove | manage}}
-	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []string{"*"}}}}
+	return &Rules{allow: []allowRule{{who: Who{Subject: Everyone}, streams: all, subscriptions: []subscriptionGrant{{anyBucket, "*"}}}}}
 }
 
 // Administered reports whether at least one rule grants access to the admin port. If none does, the port is open to
@@ -72,9 +72,9 @@ func (g *Grants) add(rule *allowRule, who *Principal) {
 			g.streams = append(g.streams, grant{p, granted.may})
 		}
 	}
-	for _, pattern := range rule.subscriptions {
-		if ids, ok := resolveIDPattern(pattern, who); ok {
-			g.subscriptions = append(g.subscriptions, ids)
+	for _, granted := range rule.subscriptions {
+		if resolved, ok := granted.resolve(who); ok {
+			g.subscriptions = append(g.subscriptions, resolved)
 		}
 	}
 	g.administer = g.administer || rule.administer
@@ -103,7 +103,9 @@ type Allow struct {
 	May           []string `toml:"may"`
 	Bucket        string   `toml:"bucket"`
 	Streams       []string `toml:"streams"`
-	Subscriptions []string `toml:"subscriptions"`
+	Subscriptions []string `toml:"subscriptions"` // in the built-in bucket, whatever Bucket is
+
+	BucketSubscriptions []string `toml:"bucket-subscriptions"` // in Bucket
 }
 
 // Limit is a [[limit]] rule of the policy file. It limits the request rate, the concurrent requests and the followed

@@ -156,9 +156,9 @@ func cutVariable(pattern string) (variable, rest string) {
 	return pattern[:end], pattern[end:]
 }
 
-// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. The
-// error is shown only as a warning, and the policy file stays valid. The pattern's variable is then matched as literal
-// text, as it was in release 0.2.
+// checkIDPattern returns an error if a pattern for subscription ids has a variable that cannot be expanded safely. For
+// the key "subscriptions" the error is only a warning, and the policy file stays valid. The pattern's variable is then
+// matched as literal text, as it was in release 0.2.
 func checkIDPattern(pattern string) error {
 	variable, rest := cutVariable(pattern)
 	switch {
@@ -181,7 +181,3 @@ func resolveIDPattern(pattern string, who *Principal) (string, bool) {
 	value := who.valueOf(variable)
 	return value + rest, isPlain(value) && (rest == "" || !strings.Contains(value, rest[:1]))
 }
-
-// Subscriptions returns the subscription ids that the principal may use. An entry that ends in "*" stands for all ids
-// with that prefix, as in access.Grant.Subscriptions.
-func (g *Grants) Subscriptions() []string { return g.subscriptions }

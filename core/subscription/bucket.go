@@ -1,0 +1,101 @@
+package subscription
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/stream"
+	"ursula/core/subscription/keys"
+	"ursula/core/subscription/wake"
+)
+
+// A subscription outside the built-in bucket records when its bucket was created. That time tells the bucket from
+// earlier and later ones of the same name, so the one commit that deletes a bucket also ends its subscriptions and
+// invalidates its keys. Such a subscription is an orphan: no request finds it, and whoever reads it erases it.
+
+var errEarlierVersion = errors.New("not all members support subscriptions in buckets")
+
+// bucketCreated returns the creation time of a bucket, or 0 for the built-in one. Errors wrap stream.ErrNoBucket.
+func (m *Manager) bucketCreated(ctx context.Context, bucket string) (int64, error) {
+	switch {
+	case bucket == stream.DefaultBucket:
+		return 0, nil
+	case m.metadata.Level() < stream.ApplicationsLevel:
+		return 0, wrap("read bucket", errEarlierVersion)
+	}
+	return m.metadata.BucketCreated(ctx, bucket)
+}
+
+// isOrphan reports whether a subscription's bucket has been deleted.
+func (m *Manager) isOrphan(ctx context.Context, head wake.Subscription) (bool, error) {
+	created, err := m.bucketCreated(ctx, head.Bucket())
+	if errors.Is(err, stream.ErrNoBucket) {
+		return true, nil
+	}
+	return err == nil && created != head.BucketCreated, err
+}
+
+// currentKeys returns the keys of the bucket that has this name now. Errors wrap stream.ErrNoBucket.
+func (m *Manager) currentKeys(ctx context.Context, bucket string) (*keys.Ring, error) {
+	created, err := m.bucketCreated(ctx, bucket)
+	return m.keys.Of(bucket, created), err
+}
+
+// keysOf returns the keys of a subscription's bucket.
+func (m *Manager) keysOf(head wake.Subscription) *keys.Ring {
+	return m.keys.Of(head.Bucket(), head.BucketCreated)
+}
+
+// findOrphans reconciles the subscriptions whose bucket seems to be deleted, which erases and drops them.
+func (s *scheduler) findOrphans() {
+	for _, e := range s.entries {
+		if e.bucketCreated == 0 || e.busy || e.stalled {
+			continue
+		}
+		if bucket, _ := stream.CutSubscriptionID(e.id); s.metadata.CachedBucketCreated(bucket) != e.bucketCreated {
+			s.enqueue(e)
+		}
+	}
+}
+
+// sweepAtOnce is the number of subscriptions that Sweep erases concurrently.
+const sweepAtOnce = 32
+
+// Sweep erases the subscriptions of a deleted bucket, which was created at the given time, so that they do not count in
+// the usage of a new bucket of that name. Their drivers erase those that it misses.
+func Sweep(ctx context.Context, metadata Metadata, bucket string, created int64) error {
+	versions := make(map[string]uint64)
+	err := metadata.ListCluster(ctx, headKey(stream.SubscriptionID(bucket, "")), func(key string, value []byte, version uint64) bool {
+		if head, err := wake.DecodeSubscription(value); err == nil && head.BucketCreated == created {
+			versions[strings.TrimPrefix(key, headPrefix)] = version
+		}
+		return true
+	})
+	var all errgroup.Group
+	all.SetLimit(sweepAtOnce)
+	for id, version := range versions {
+		all.Go(func() error {
+			if err := erase(ctx, metadata, id, version); !errors.Is(err, stream.ErrMetadataConflict) {
+				return err
+			}
+			return nil
+		})
+	}
+	return errors.Join(wrap("sweep", err), all.Wait())
+}
+
+// nameOf returns the name of the stream that has a path in a subscription's bucket. Errors wrap wake.ErrInvalid.
+func nameOf(head wake.Subscription, path string) (stream.Name, error) {
+	name, err := stream.MakeName(head.Bucket(), path)
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", wake.ErrInvalid, err)
+	}
+	return name, nil
+}
+
+// inBucket puts a subscription's bucket before a path, a pattern or a prefix.
+func inBucket(head wake.Subscription, path string) string { return head.Bucket() + "/" + path }
