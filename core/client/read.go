@@ -25,6 +25,11 @@ type Batch struct {
 	// First is the offset at which a read from Start has begun: after the data that was trimmed, if any. It is
 	// empty in other batches, and on servers other than Ursula.
 	First Offset
+	// Offsets says that Ursula has set headers.offset in the State messages. Only Page and Pages report it.
+	Offsets bool
+	// Snapshot is the offset of the snapshot with which Data begins in place of trimmed updates, in a bucket with the
+	// setting yjs. Only Page and Pages report it.
+	Snapshot Offset
 }
 
 // Pages reads what the stream holds from an offset on, page by page, until the tail. An
@@ -83,11 +88,22 @@ func (s *Stream) page(ctx context.Context, from Offset, maxBytes int64) (Batch, 
 	page, err := s.batch(resp)
 	if err == nil {
 		page.First, err = first(from, resp.Header), forward(from, page.Next)
+		page.Offsets, page.Snapshot = hasExtension(resp.Header, "message-offsets-v1"), Offset(resp.Header.Get("Stream-Snapshot-Offset"))
 	}
 	if err == nil && page.Next == from && !page.UpToDate && !page.Closed {
 		err = fmt.Errorf("%w: a page at %s neither moves on nor is the last", ErrProtocol, from)
 	}
 	return page, err
+}
+
+// hasExtension reports whether a response names a token in Stream-Extensions.
+func hasExtension(h http.Header, token string) bool {
+	for listed := range strings.SplitSeq(strings.Join(h.Values("Stream-Extensions"), ","), ",") {
+		if strings.TrimSpace(listed) == token {
+			return true
+		}
+	}
+	return false
 }
 
 // first returns Batch.First for the response to a read.
