@@ -1,0 +1,83 @@
+package awareness
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"ursula/core/base/fair"
+)
+
+// sender is what one client uses of one channel: memory, and its rate. Hub.mu guards it.
+type sender struct {
+	channel *channel
+	client  uint64     // hash of its name, which is the same on all servers
+	claim   fair.Claim // of Hub.retained
+	bytes   int        // of the claim: its messages and senderOverhead; 0 while it is not in channel.senders
+	paid    time.Time  // when its messages so far are paid off at the allowed rate
+}
+
+// sender returns the sender of a client. The channel keeps a new one once it has reserved memory.
+func (c *channel) sender(client uint64) *sender {
+	s := c.senders[client]
+	if s == nil {
+		s = &sender{channel: c, client: client}
+		s.claim = c.document.hub.retained.Claim(strconv.FormatUint(client, 36), s)
+	}
+	return s
+}
+
+func (s *sender) paidAfter(cost int, now time.Time) time.Time {
+	return now.Add(max(0, s.paid.Sub(now)) + time.Duration(cost)*time.Second/rate)
+}
+
+func (s *sender) mayPost(cost int, now time.Time) bool {
+	return s.paidAfter(cost, now).Sub(now) <= time.Second
+}
+
+func (s *sender) charge(cost int, now time.Time) { s.paid = s.paidAfter(cost, now) }
+
+// reserve claims memory for a message. If there is none, old messages yield first, and then those of larger users.
+func (s *sender) reserve(size int, now time.Time) bool {
+	c, h := s.channel, s.channel.document.hub
+	if h.retained.Free() < int64(size+senderOverhead) {
+		h.squeeze(now) // which may drop s
+	}
+	if s.bytes == 0 {
+		size += senderOverhead
+	}
+	if !h.grow(&s.claim, int64(size)) {
+		return false
+	}
+	if c.senders == nil {
+		c.senders = make(map[uint64]*sender)
+	}
+	c.senders[s.client] = s
+	s.bytes += size
+	return true
+}
+
+func (s *sender) release(size int) {
+	s.bytes -= size
+	s.claim.Shrink(int64(s.bytes))
+}
+
+func (s *sender) isIdle(now time.Time) bool { return s.bytes == senderOverhead && !s.paid.After(now) }
+
+// Evict implements fair.Holder.
+func (s *sender) Evict() bool {
+	h := s.channel.document.hub
+	h.evicted = append(h.evicted, s)
+	return true
+}
+
+// drop removes the sender and its messages from the channel.
+func (s *sender) drop() {
+	c := s.channel
+	if s.bytes > senderOverhead {
+		c.messages = slices.DeleteFunc(c.messages, func(m retained) bool { return m.sender == s })
+		c.bytes -= s.bytes - senderOverhead
+	}
+	s.release(s.bytes)
+	delete(c.senders, s.client)
+}
