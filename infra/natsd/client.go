@@ -22,11 +22,14 @@ import (
 type client struct {
 	token   string // empty at an edge
 	deliver func(*stream.Event)
+	aware   func([]byte) // takes awareness packets; may be nil
 	log     *slog.Logger
 	inbox   chan *nats.Msg
 	conn    atomic.Pointer[nats.Conn] // the newest one; nil before the first
-	holds   atomic.Int64              // subscriptions on it
+	serving atomic.Bool               // it has not ended; unlike its own methods, this never waits for a write
+	holds   atomic.Int64              // subscriptions on it, without those of awareness
 	changed *dirty.Set[string]        // subjects whose subscription may have to begin or end
+	packets packets
 
 	count Stats // a Node counts here too
 
@@ -44,6 +47,10 @@ func (c *client) start(inbox int, open func(context.Context) (net.Conn, error)) 
 	c.stop = stop
 	c.inbox, c.changed = make(chan *nats.Msg, inbox), dirty.NewSet[string]()
 	c.wanted, c.held = make(map[string]func([]byte)), make(map[string]*nats.Subscription)
+	c.packets.queue = make(chan packet, maxPackets)
+	if c.aware != nil {
+		c.SubscribeRaw(announcements, c.aware)
+	}
 	c.work.Go(func() { c.receive(ctx) })
 	c.work.Go(func() {
 		for {
@@ -61,7 +68,8 @@ func (c *client) start(inbox int, open func(context.Context) (net.Conn, error)) 
 // reconnectPause is the least pause between two attempts to connect, and the most that jitter adds.
 const reconnectPause = 100 * time.Millisecond
 
-// serve connects, and keeps the connection's subscriptions as wanted until it or ctx ends.
+// serve connects, and keeps the connection's subscriptions as wanted until it or ctx ends. It also
+// publishes the awareness packets, and an announcement only after the subscriptions that precede it.
 func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn, error)) error {
 	opening, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
@@ -74,6 +82,9 @@ func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn
 		return err
 	}
 	defer conn.Close()
+	c.packets.discard()
+	c.serving.Store(true)
+	defer c.serving.Store(false)
 	c.conn.Store(conn)
 	c.mu.Lock()
 	clear(c.held)
@@ -85,9 +96,12 @@ func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn
 	for {
 		select {
 		case <-c.changed.Kicked():
-			for subject := range c.changed.Take() {
-				c.adjust(conn, subject)
+			c.adjustChanged(conn)
+		case p := <-c.packets.queue:
+			if p.subject == announcements {
+				c.adjustChanged(conn)
 			}
+			c.packets.publish(conn, p)
 		case <-closed:
 			return conn.LastError()
 		case <-ctx.Done():
@@ -96,8 +110,15 @@ func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn
 	}
 }
 
+func (c *client) adjustChanged(conn *nats.Conn) {
+	for subject := range c.changed.Take() {
+		c.adjust(conn, subject)
+	}
+}
+
 // adjust subscribes or unsubscribes, which may block. Both fail only when the connection has ended.
 // Beyond the server's limit there is no subscription, and the feed's syncs bring the changes.
+// Awareness has no such fallback, so its subscriptions have room of their own.
 func (c *client) adjust(conn *nats.Conn, subject string) {
 	c.mu.Lock()
 	_, wanted := c.wanted[subject]
@@ -106,15 +127,18 @@ func (c *client) adjust(conn *nats.Conn, subject string) {
 	if held != nil && !wanted {
 		_ = held.Unsubscribe()
 		held = nil
-	} else if held == nil && wanted && c.holds.Load() < maxSubscriptions {
+	} else if held == nil && wanted && (isAwareness(subject) || c.holds.Load() < maxSubscriptions) {
 		held, _ = conn.ChanSubscribe(subject, c.inbox)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	before := len(c.held)
 	if c.held[subject] = held; held == nil {
 		delete(c.held, subject)
 	}
-	c.holds.Store(int64(len(c.held)))
+	if !isAwareness(subject) {
+		c.holds.Add(int64(len(c.held) - before))
+	}
 }
 
 // Interest asks other nodes for the events of a stream.
@@ -129,8 +153,9 @@ func (c *client) SubscribeRaw(subject string, receive func([]byte)) {
 }
 
 // Uninterest undoes Interest.
-func (c *client) Uninterest(name stream.Name) {
-	subject := subjectOf(name)
+func (c *client) Uninterest(name stream.Name) { c.unsubscribe(subjectOf(name)) }
+
+func (c *client) unsubscribe(subject string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.wanted, subject)
@@ -196,9 +221,10 @@ func (c *client) close() {
 type EdgeOptions struct {
 	// Open opens a stream to the server of any node, and should try another node each time. It must
 	// return when its context ends.
-	Open    func(ctx context.Context) (net.Conn, error)
-	Deliver func(*stream.Event) // as in Options
-	Logger  *slog.Logger        // the same
+	Open      func(ctx context.Context) (net.Conn, error)
+	Deliver   func(*stream.Event) // as in Options
+	Awareness func([]byte)        // the same
+	Logger    *slog.Logger        // the same
 }
 
 // Edge receives the events of a cluster in a process without a server. It is a client of one node's
@@ -211,7 +237,7 @@ func StartEdge(o EdgeOptions) (*Edge, error) {
 	if o.Open == nil || o.Deliver == nil {
 		return nil, ErrOptions
 	}
-	e := &Edge{client{deliver: o.Deliver, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}}
+	e := &Edge{client{deliver: o.Deliver, aware: o.Awareness, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler))}}
 	e.start(defaultInbox, o.Open)
 	return e, nil
 }

@@ -12,7 +12,7 @@ import (
 const (
 	// maxEdges bounds the edges that are connected to this node's server.
 	maxEdges = 64
-	// maxSubscriptions bounds those of one client. Each takes about 0.9 KB on every node.
+	// maxSubscriptions bounds those of one client, without awareness. Each takes about 0.9 KB on every node.
 	maxSubscriptions = 1 << 16
 )
 
@@ -70,7 +70,7 @@ func (e *edges) close() {
 }
 
 // clients decides what the server's clients may do. This process sends the secret as its token and
-// may do everything. All others are edges, which subscribe and never publish. Nobody has a user's
+// may do everything. All others are edges, which publish nothing but awareness. Nobody has a user's
 // name: the server would disconnect such clients whenever its routes change.
 type clients struct{ secret string }
 
@@ -86,7 +86,7 @@ func (c clients) Check(a server.ClientAuthentication) bool {
 
 func edgePermissions() *server.Permissions {
 	return &server.Permissions{
-		Publish:   &server.SubjectPermission{Deny: []string{">"}},
-		Subscribe: &server.SubjectPermission{Allow: []string{subjectPrefix + "*", "ds.*"}},
+		Publish:   &server.SubjectPermission{Allow: []string{awarenessPrefix + "*"}},
+		Subscribe: &server.SubjectPermission{Allow: []string{subjectPrefix + "*", awarenessPrefix + "*", "ds.*"}},
 	}
 }

@@ -53,3 +53,6 @@ func (x *proxy) count() int {
 	defer x.mu.Unlock()
 	return len(x.peers)
 }
+
+// Announcees returns how many subscriptions to announcements the node's server has.
+func (n *Node) Announcees() int { return n.account.Interest(announcements) }

@@ -1,4 +1,4 @@
-// Package natsd carries tail events between the nodes of a cluster over an
+// Package natsd carries tail events and awareness packets between the nodes of a cluster over an
 // embedded NATS server.
 //
 // A Node is one process's share of it: a server without a client port, joined
@@ -22,7 +22,7 @@
 //     no event, no route, and no stream to a peer.
 //
 // An Edge is the share of a process without a server: a client of a node's, which receives
-// the same events. It cannot publish.
+// the same events. It can publish only awareness packets.
 //
 // The package is the only importer of NATS. It does not know Raft, HTTP, or what
 // becomes of an event.
@@ -68,6 +68,9 @@ type Options struct {
 	// Deliver takes the events of other nodes, from one goroutine. It must not
 	// wait: what comes meanwhile is dropped in the end. It may keep Data.
 	Deliver func(*stream.Event)
+	// Awareness takes the awareness packets of other processes, in the same way. It is required for
+	// the methods of awareness.Bus.
+	Awareness func([]byte)
 
 	MaxData int          // data bytes up to which an event brings its data; default 8 KiB, at most 256 KiB
 	Queue   int          // events that wait to be published; default 4096
@@ -143,7 +146,7 @@ func Start(opts Options) (*Node, error) {
 		queue:   make(chan outgoing, opts.Queue),
 		done:    make(chan struct{}),
 	}
-	n.token, n.deliver, n.log = n.secret, opts.Deliver, opts.Logger
+	n.token, n.deliver, n.aware, n.log = n.secret, opts.Deliver, opts.Awareness, opts.Logger
 	if err := n.startServer(n.serverOptions(nil)); err != nil {
 		return nil, err
 	}

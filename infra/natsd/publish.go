@@ -18,7 +18,7 @@ type outgoing struct {
 // wants costs a lookup, and one for which the queue has no room is dropped. It keeps the events' Data
 // until it is sent.
 func (n *Node) Publish(group uint32, term uint64, events []stream.Event) {
-	if n.account.TotalSubs() <= int(n.holds.Load()) {
+	if n.account.TotalSubs() <= int(n.holds.Load())+n.account.Interest(announcements) {
 		n.count.NoInterest.Add(int64(len(events))) // other nodes want nothing at all
 		return
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"ursula/core/awareness"
 )
 
 // nowhere is what servers tell each other to be reached at. They pass it on, and
@@ -37,7 +39,7 @@ func (n *Node) serverOptions(addresses []string) *server.Options {
 		MaxPending:       4 << 20,
 		WriteDeadline:    writeDeadline,
 		MaxClosedClients: 16,
-		MaxSubs:          maxSubscriptions,
+		MaxSubs:          maxSubscriptions + 2*awareness.MaxChannels, // a new one may precede the end of an old one
 		Routes:           n.routes(addresses),
 
 		CustomClientAuthentication: clients{n.secret},

@@ -2,7 +2,7 @@
 //
 // nats-server opens its routes with net.Listen and net.Dial and has no hook for either, and a
 // goroutine that waits for a socket stops the clock of a synctest bubble. The relay is an
-// in-process client of one server that copies every tail event to the relays of all peers. Unlike
+// in-process client of one server that copies every tail event and awareness packet to the relays of all peers. Unlike
 // a route it does not pass subscriptions on, so a server sees interest in every stream.
 package natsdtest
 
@@ -40,9 +40,11 @@ func StartRelay(server nats.InProcessConnProvider, token string) (natsd.Relay, e
 		return nil, err
 	}
 	r := &relay{conn: conn, routes: make(map[net.Conn]chan message)}
-	if _, err := conn.Subscribe("ds.tail.>", r.send); err != nil {
-		conn.Close()
-		return nil, err
+	for _, subjects := range []string{"ds.tail.>", "ds.aware.>"} {
+		if _, err := conn.Subscribe(subjects, r.send); err != nil {
+			conn.Close()
+			return nil, err
+		}
 	}
 	return r, conn.Flush()
 }
