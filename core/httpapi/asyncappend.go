@@ -21,8 +21,10 @@ func (h *Handler) Async(to store.Appender) async.Handler { return &asyncAppender
 type asyncAppender struct {
 	handler  *Handler
 	to       store.Appender
-	prepared []*store.Append // since the last Submit
-	free     sync.Pool       // of *asyncAppend
+	prepared []*store.Append    // since the last Submit
+	posted   []async.Completion // of the awareness messages since then
+	wasPost  bool               // the last prepared request was one
+	free     sync.Pool          // of *asyncAppend
 }
 
 // asyncAppend is an append between Prepare and Respond.
@@ -44,7 +46,13 @@ func (a *asyncAppender) Prepare(response http.Header, request async.Request) asy
 	if err != nil || routeOf(r, t) != appendStream || h.checkLevel(t) != nil {
 		return nil
 	}
-	if h.writeOrigins.check(r) != nil || checkInputs(response, r, t) != nil || !h.tracker.enter() {
+	if h.writeOrigins.check(r) != nil || request.Pipelined && a.wasPost {
+		return nil
+	}
+	if hasAwareness(r.URL.RawQuery) {
+		return a.preparePost(response, request, t)
+	}
+	if checkInputs(response, r, t) != nil || !h.tracker.enter() {
 		return nil
 	}
 	p, ok := a.free.Get().(*asyncAppend)
@@ -58,7 +66,7 @@ func (a *asyncAppender) Prepare(response http.Header, request async.Request) asy
 	}
 	h.setCommon(response, r)
 	advertisePath(response, t)
-	a.prepared = append(a.prepared, &p.Append)
+	a.prepared, a.wasPost = append(a.prepared, &p.Append), false
 	return p
 }
 
@@ -83,6 +91,7 @@ func (p *asyncAppend) prepare(name stream.Name, data []byte) (prepared bool) {
 
 // Submit implements async.Handler.
 func (a *asyncAppender) Submit() {
+	a.completePosts()
 	if len(a.prepared) > 0 {
 		a.to.BeginAppends(a.prepared)
 		clear(a.prepared)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 
+	"ursula/core/awareness"
 	"ursula/core/feed"
 	"ursula/core/httpapi/problem"
 	"ursula/core/store"
@@ -87,6 +88,10 @@ var errorTable = problem.Access(
 	problem.On(store.ErrNoSeqRange, http.StatusBadRequest, "invalid-header"),
 	problem.On(errHeader, http.StatusBadRequest, "invalid-header"),
 	problem.On(errEmptyBody, http.StatusBadRequest, "empty-body"),
+	problem.On(errEmptyMessage, http.StatusBadRequest, "empty-body"),
+	problem.On(awareness.ErrName, http.StatusBadRequest, "invalid-parameter"),
+	problem.On(awareness.ErrUnknown, http.StatusNotFound, "channel-not-found"),
+	problem.On(awareness.ErrLimit, http.StatusTooManyRequests, "too-much-awareness"),
 	problem.On(errFrames, http.StatusBadRequest, "invalid-frames"),
 	problem.On(errTooManyFrames, http.StatusRequestEntityTooLarge, "too-many-frames"),
 	problem.On(errBodyTooLong, http.StatusRequestEntityTooLarge, "body-too-large"),
@@ -169,7 +174,7 @@ func writeProblem(w http.ResponseWriter, err error) int {
 	case errors.Is(err, errConnections):
 		w.Header().Set("Connection", "close")
 	}
-	problem.WriteError(w, err, p)
+	problem.WriteError(w, err, withYjsMember(p, err))
 	return p.Status
 }
 

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
+	"ursula/core/awareness"
 	"ursula/core/base/fair"
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
@@ -24,7 +24,7 @@ const maxFollowList = 4 << 20
 
 func newFollowServer(o *Options) *follow.Server {
 	return follow.New(follow.Options{
-		Feed: o.Changes, Reader: o.Reader, Present: o.Present, Lister: o.Buckets, Heartbeat: o.Heartbeat,
+		Feed: o.Changes, Reader: o.Reader, Present: o.Present, Lister: o.Buckets, Awareness: o.Awareness, Heartbeat: o.Heartbeat,
 		Explain: func(name stream.Name, err error) follow.Problem {
 			if errors.Is(err, access.ErrHidden) {
 				err = stream.ErrNotFound
@@ -40,7 +40,7 @@ func newFollowServer(o *Options) *follow.Server {
 
 // isFollow reports whether a request for the streams of a bucket asks for SSE events instead of a listing.
 func isFollow(r *http.Request) bool {
-	return r.Method == http.MethodPost || r.Method == http.MethodGet && r.URL.Query().Has("live")
+	return r.Method == http.MethodPost || r.Method == http.MethodGet && isLive(r.URL.Query())
 }
 
 // followHandler serves the requests that follow many streams on one SSE connection.
@@ -48,8 +48,7 @@ type followHandler struct {
 	auth       authorizer
 	server     *follow.Server
 	buckets    Buckets
-	tracker    *requestTracker
-	conns      *sseConns
+	events     eventResponder
 	bodies     *bodyPool
 	pages      *pageWriter
 	responses  *memory
@@ -98,7 +97,7 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	defer streams.release()
 	further := access.Further(r)
 	f.client = follow.Client{
-		Name: grant.Client, Holder: f.slot, Shrink: f.shrink, Lifetime: h.conns.lifetime(),
+		Name: grant.Client, Holder: f.slot, Shrink: f.shrink, Lifetime: h.events.conns.lifetime(),
 		MayRead:   func(name stream.Name) error { return h.auth.allowed(further, access.Read, name) },
 		MayFollow: func() error { return h.auth.allowed(further, op, stream.Name(name)) },
 	}
@@ -108,7 +107,7 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 		err = f.admit(r.Context(), follow.Size{Streams: 1})
 	}
 	if err == nil {
-		f.respond(w, r, prefix)
+		h.events.respond(w, r, &f.grant, func(ctx context.Context, to eventWire) { f.send(ctx, to, prefix) })
 	}
 	return err
 }
@@ -147,13 +146,13 @@ func (f *followRequest) checkList(ctx context.Context, b *body, bucket string) e
 			return err
 		}
 	}
-	starts, err := parseFollowList(b.data, bucket)
+	starts, channels, err := parseFollowList(b.data, bucket)
 	if err != nil {
 		// err is formatted with %v and not wrapped. Otherwise a bad name or offset in the list would get its own error
 		// code, instead of the code for an invalid list.
 		return fmt.Errorf(`%w: %v; the body is {"streams":[{"stream_id":"a","offset":"-1"}]}`, errFollowList, err)
 	}
-	f.list, err = f.h.server.List(&f.client, starts)
+	f.list, err = f.h.server.List(&f.client, starts, channels...)
 	return err
 }
 
@@ -180,47 +179,11 @@ func (f *followRequest) shrink(size follow.Size) {
 	f.slot.claim.Shrink(int64(size.Slots()))
 }
 
-// respond sends the response headers and then the SSE events. It returns after the last event.
-func (f *followRequest) respond(w http.ResponseWriter, r *http.Request, prefix string) {
-	h := f.h
-	h.tracker.beginLive()
-	defer h.tracker.endLive()
-	ctx, cancel := context.WithCancel(r.Context())
-	defer cancel()
-	defer context.AfterFunc(h.tracker.stop, cancel)()
-	if !f.grant.Until.IsZero() {
-		defer time.AfterFunc(time.Until(f.grant.Until), cancel).Stop()
-	}
-	head := w.Header()
-	head["Content-Type"], head["Cache-Control"], head["X-Accel-Buffering"] = eventStream, noStore, []string{"no"}
-	var to interface {
-		wire
-		interrupter
-	}
-	if r.ProtoMajor == 1 {
-		switch raw, err := h.conns.hijack(w); {
-		case err == nil:
-			to = h.conns.watch(raw, cancel)
-		case !isUnsupported(err):
-			return
-		}
-	}
-	if to == nil {
-		served := serveWire(w)
-		defer served.wait(r.Context())
-		to = served
-	}
-	defer to.end()
-	warned := false
-	defer f.grant.Watch(true, func() {
-		if cancel(); warned { // an earlier call of this callback did not end the request, so a write is blocked
-			to.Interrupt()
-		}
-		warned = true
-	})()
+// send sends the SSE events. It returns after the last one.
+func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	f.client.Send, f.client.Load, f.client.Reserve = to.send, f.load, f.reserve
 	if f.list == nil {
-		h.server.Prefix(ctx, &f.client, prefix, f.attributes)
+		f.h.server.Prefix(ctx, &f.client, prefix, f.attributes)
 		return
 	}
 	if f.grant.Notify != nil {
@@ -261,32 +224,36 @@ func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, fun
 
 // parseFollowList parses the JSON list of streams to follow. It decodes one entry at a time, so that it can refuse a
 // list that is too long before the whole list is decoded into memory.
-func parseFollowList(body []byte, bucket string) (starts []follow.Start, err error) {
+func parseFollowList(body []byte, bucket string) (starts []follow.Start, channels []follow.ChannelStart, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err := expect(d, "streams", json.Delim('{'), "streams", json.Delim('[')); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	seen := make(map[stream.Name]bool)
+	seen := make(map[awareness.Key]bool)
 	for d.More() {
-		start, err := decodeStart(d, bucket)
+		key, q, err := decodeStart(d, bucket)
 		switch {
 		case err != nil:
-			return nil, fmt.Errorf("stream %d: %w", len(starts), err)
-		case seen[start.Name]:
-			return nil, fmt.Errorf("%.200q is given twice", start.Name.Path())
-		case len(starts) == follow.MaxStreams:
-			return nil, fmt.Errorf("a request follows at most %d streams", follow.MaxStreams)
+			return nil, nil, fmt.Errorf("stream %d: %w", len(seen), err)
+		case seen[key]:
+			return nil, nil, fmt.Errorf("%.200q is given twice", key.Stream.Path())
+		case len(seen) == follow.MaxStreams:
+			return nil, nil, fmt.Errorf("a request follows at most %d streams", follow.MaxStreams)
+		case key.Channel == "":
+			starts = append(starts, follow.Start{Name: key.Stream, From: q.from, Now: q.now, Earliest: q.earliest()})
+		default:
+			channels = append(channels, follow.ChannelStart{Key: key, From: q.channelStart()})
 		}
-		starts, seen[start.Name] = append(starts, start), true
+		seen[key] = true
 	}
 	if err := expect(d, "streams", json.Delim(']'), json.Delim('}'), nil); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if len(starts) == 0 {
-		return nil, errors.New("it is empty")
+	if len(seen) == 0 {
+		return nil, nil, errors.New("it is empty")
 	}
-	return starts, nil
+	return starts, channels, nil
 }
 
 // member is the type of a string field whose key may occur only once in its JSON object. Decoding fails if the key is
@@ -305,20 +272,28 @@ func (m *member) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, &m.text)
 }
 
-func decodeStart(d *json.Decoder, bucket string) (start follow.Start, err error) {
+// decodeStart decodes one entry of a list. The key has no channel if the entry is for the stream itself. q holds the offset.
+func decodeStart(d *json.Decoder, bucket string) (key awareness.Key, q query, err error) {
 	var wanted struct {
-		Stream member `json:"stream_id"`
-		Offset member `json:"offset"`
+		Stream  member `json:"stream_id"`
+		Channel member `json:"awareness"`
+		Offset  member `json:"offset"`
 	}
 	wanted.Offset.text = "-1"
 	if err := d.Decode(&wanted); err != nil {
-		return start, fmt.Errorf("%.200s", err)
+		return key, q, fmt.Errorf("%.200s", err)
 	}
-	if start.Name, err = stream.MakeName(bucket, wanted.Stream.text); err != nil {
-		return start, err
+	if key.Stream, err = stream.MakeName(bucket, wanted.Stream.text); err != nil {
+		return key, q, err
 	}
-	var q query
+	if key.Channel = wanted.Channel.text; wanted.Channel.seen {
+		if err := awareness.CheckName(key.Channel); err != nil {
+			return key, q, err
+		}
+		if !wanted.Offset.seen {
+			wanted.Offset.text = "now"
+		}
+	}
 	err = q.setOffset(wanted.Offset.text)
-	start.From, start.Now, start.Earliest = q.from, q.now, q.earliest()
-	return start, err
+	return key, q, err
 }

@@ -39,6 +39,7 @@ type Handler struct {
 	control *controlHandler
 
 	snapshots *snapshotHandler
+	awareness *awarenessHandler
 
 	// parts maps the name of each subresource (target.part) to its handler. A handler must ask the access policy before
 	// it reads the body or acts. A handler that returns an error has written no response.
@@ -91,9 +92,13 @@ func New(opts Options) *Handler {
 	h.buckets = &bucketHandler{auth: auth, buckets: o.Buckets, writer: o.Writer, bodies: bodies, public: public}
 	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, responses: responses, ids: ids}
 	h.follows = &followHandler{
-		auth: auth, server: newFollowServer(&o), buckets: o.Buckets, tracker: tracker, conns: conns, bodies: bodies, pages: pages, responses: responses,
+		auth: auth, server: newFollowServer(&o), buckets: o.Buckets, events: eventResponder{tracker, conns}, bodies: bodies, pages: pages, responses: responses,
 		slots: fair.New(int64(o.Followers)), listChecks: fair.New(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 	}
+	h.awareness = &awarenessHandler{auth: auth, hub: o.Awareness, bodies: bodies, errs: errs, reads: &awarenessReader{
+		hub: o.Awareness, admitLive: h.reads.admitLive, events: h.follows.events, responses: responses, cursors: cursors,
+		longPoll: o.LongPoll, heartbeat: o.Heartbeat,
+	}}
 	h.control = &controlHandler{auth: auth, bodies: bodies, next: o.Control}
 
 	attributes := &attributeHandler{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies}
@@ -178,8 +183,13 @@ func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	advertisePath(w.Header(), t)
-	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read || asksForSnapshot(r.URL)) {
+	isChannel := t.part == "" && t.name != "" && hasAwareness(r.URL.RawQuery) // on other routes, checkInputs refuses the parameter
+	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read || isChannel || asksForSnapshot(r.URL)) {
 		return store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
+	}
+	if isChannel {
+		h.awareness.serve(w, r, t)
+		return nil
 	}
 	if err := cmp.Or(checkInputs(w.Header(), r, t), h.checkLevel(t)); err != nil {
 		r = refuseAfterAsk(r, err)
@@ -266,5 +276,6 @@ func (h *Handler) serveGranted(w http.ResponseWriter, r *http.Request, t target,
 	case http.MethodHead:
 		return h.reads.head(w, r, t)
 	}
+	defer h.awareness.hub.Doubt(t.name)
 	return h.deletes.delete(w, r, t)
 }

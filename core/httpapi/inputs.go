@@ -105,6 +105,7 @@ var knownParameters = [...]input{
 	{"after", lists | getBootstrap, 0, onList + " that is not live, or on a bootstrap"},
 	{"limit", lists, 0, onList + "; reads have max_bytes and max_records"},
 	{"attrs", getStreams | followPrefix, 0, onList + " of streams, also a live one of a prefix"},
+	{awarenessParameter, streamReads | streamWrites, 0, "it belongs on the URL of a stream; an entry of a list has a member for it"},
 	{"purge", deleteBucket, 0, "it belongs on the DELETE of a bucket"},
 }
 

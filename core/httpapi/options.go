@@ -2,11 +2,13 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
 	"time"
 
+	"ursula/core/awareness"
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
@@ -24,15 +26,16 @@ type Tails interface {
 // Options configure a Handler. The fields Access, Reader and Tails are always required. The fields Writer, Buckets and
 // Changes are required unless the field Elsewhere is set. All other fields have defaults.
 type Options struct {
-	Access  access.Policy
-	Writer  store.Writer
-	Reader  store.Reader
-	Tails   Tails
-	Records store.Seeker // finds records by their number; if nil, reads by record number are forwarded to Elsewhere
-	Present store.Reader // for reads that need the latest state, since Reader may be stale; default: Reader
-	Buckets Buckets
-	Changes follow.Feed  // for requests that follow many streams
-	Control http.Handler // serves the subscription API, below the path segment __ds; default: 404
+	Access    access.Policy
+	Writer    store.Writer
+	Reader    store.Reader
+	Tails     Tails
+	Records   store.Seeker // finds records by their number; if nil, reads by record number are forwarded to Elsewhere
+	Present   store.Reader // for reads that need the latest state, since Reader may be stale; default: Reader
+	Buckets   Buckets
+	Changes   follow.Feed    // for requests that follow many streams
+	Awareness *awareness.Hub // default: channels that only this handler has
+	Control   http.Handler   // serves the subscription API, below the path segment __ds; default: 404
 
 	Settings Settings // default: no bucket has any
 
@@ -118,6 +121,11 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Settings == nil {
 		o.Settings = noSettings{}
+	}
+	if o.Awareness == nil {
+		o.Awareness = awareness.New(awareness.Options{Feed: o.Changes, Head: func(ctx context.Context, name stream.Name) (stream.Info, error) {
+			return o.Present.Head(ctx, name)
+		}})
 	}
 	if o.Control == nil {
 		o.Control = http.HandlerFunc(noControl)

@@ -1,6 +1,7 @@
 package otel
 
 import (
+	"ursula/core/awareness"
 	"ursula/core/httpapi/conns"
 	"ursula/core/node"
 	"ursula/core/objstore/blockcache"
@@ -29,6 +30,7 @@ type Snapshot struct {
 	StreamLimit     int64 // number of streams at which creations are refused
 	HotLimit        int64 // hot bytes at which appends are refused
 	ConnectionLimit int64
+	Awareness       awareness.Stats
 	LiveReaders     int64 // open long-polls and SSE connections
 	TailWatches     int64 // by live readers and others
 	AccessRefused   int64 // requests denied since the start

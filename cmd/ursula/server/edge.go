@@ -73,7 +73,7 @@ func (s *Server) openEdge(ctx context.Context) error {
 	if cache := s.stores.Cache; cache != nil {
 		e.Go(func(ctx context.Context) { scrub.Edge(ctx, cache, s.node.ClusterMetadata(scrub.RecordKey), s.log) })
 	}
-	return e.startFeed(c.Cluster.NodeID, s.node, s.tuneEdge)
+	return e.startFeed(c.Cluster.NodeID, s.node, s.awareness, s.tuneEdge)
 }
 
 func (e *edge) close() error {

@@ -10,6 +10,7 @@ import (
 
 	"ursula/control/compat"
 	"ursula/control/membership"
+	"ursula/core/awareness"
 	"ursula/core/base/rpc"
 	"ursula/core/feed"
 	"ursula/core/node"
@@ -18,11 +19,11 @@ import (
 	"ursula/infra/rpc/transport"
 )
 
-// startFeed connects a member's change feed to the other nodes and to edges.
-func (m *member) startFeed(f *feed.Feed, relay natsd.StartRelay, tune func(*natsd.Options)) error {
+// startFeed connects a member's change feed and awareness channels to the other nodes and to edges.
+func (m *member) startFeed(f *feed.Feed, channels *awareness.Hub, relay natsd.StartRelay, tune func(*natsd.Options)) error {
 	options := natsd.Options{
 		NodeID: m.id, Cluster: m.node.Directory().Identity().Cluster, Open: m.Links.Dialer(rpc.ServiceTails), Relay: relay,
-		Listener: m.Links.Service(rpc.ServiceTails), Edges: m.Links.Service(rpc.ServiceEvents), Deliver: f.Hint, Logger: m.log,
+		Listener: m.Links.Service(rpc.ServiceTails), Edges: m.Links.Service(rpc.ServiceEvents), Deliver: f.Hint, Awareness: channels.Receive, Logger: m.log,
 	}
 	if tune != nil {
 		tune(&options)
@@ -32,6 +33,7 @@ func (m *member) startFeed(f *feed.Feed, relay natsd.StartRelay, tune func(*nats
 		return fmt.Errorf("start NATS: %w", err)
 	}
 	m.bus.Store(bus)
+	channels.Connect(bus)
 	m.setBusPeers(m.Members.List())
 
 	self := feed.Node{ID: m.id, Replicas: m.feedReplicas, Send: func(e *stream.Event) { bus.Publish(0, 0, []stream.Event{*e}) }}
@@ -53,18 +55,26 @@ func (m *member) startFeed(f *feed.Feed, relay natsd.StartRelay, tune func(*nats
 	return nil
 }
 
-// startFeed connects an edge's change feed to the nodes.
-func (e *edge) startFeed(id string, n *node.Node, tune func(*natsd.EdgeOptions)) (err error) {
-	options := natsd.EdgeOptions{Open: e.openEvents, Deliver: e.feed.Hint, Logger: e.log}
+// startFeed connects an edge's change feed and awareness channels to the nodes.
+func (e *edge) startFeed(id string, n *node.Node, channels *awareness.Hub, tune func(*natsd.EdgeOptions)) (err error) {
+	options := natsd.EdgeOptions{Open: e.openEvents, Deliver: e.feed.Hint, Awareness: channels.Receive, Logger: e.log}
 	if tune != nil {
 		tune(&options)
 	}
 	if e.bus, err = natsd.StartEdge(options); err != nil {
 		return fmt.Errorf("start NATS: %w", err)
 	}
+	channels.Connect(e.bus)
 	e.feed.Follow(e.Reads.Deletions()).Add(feed.Deletions)
 	e.Go(runFeed(e.feed, id, n, e.bus, e.View.IDs, compat.EdgeSync(syncOver(e.Links), e.feed, e.bus.SubscribeRaw)))
 	return nil
+}
+
+// newAwareness returns the server's awareness channels. Nothing uses them before the node is open.
+func (s *Server) newAwareness() *awareness.Hub {
+	return awareness.New(awareness.Options{Feed: s.feed, Head: func(ctx context.Context, name stream.Name) (stream.Info, error) {
+		return s.node.Head(ctx, name)
+	}})
 }
 
 func runFeed(f *feed.Feed, self string, n *node.Node, bus feed.Bus, nodes func() []string, sync compat.Sync) func(context.Context) {

@@ -161,7 +161,7 @@ func (s *Server) startMember() error {
 	operations, o := m.Admin(s.node), adminOptions(m.id, s.log)
 	o.Secret, o.Stop, o.Digest = m.Secret.Get, s.quit, operations.Digest
 	s.clusterAdmin.Set(admin.New(operations, o))
-	return m.startFeed(s.feed, s.env.Relay, s.tuneBus)
+	return m.startFeed(s.feed, s.awareness, s.env.Relay, s.tuneBus)
 }
 
 // close stops the member's background work. The node is closed next, and then the connections.

@@ -127,7 +127,7 @@ func (s *Server) protocolOptions() httpapi.Options {
 	o.Changes, o.LiveReaders, o.Followers = s.feed, waiters(c.Limits.Waiters, s.connections), c.Limits.Waiters
 	o.LongPoll, o.Heartbeat, o.Rotate = c.LongPollTimeout, c.SSEHeartbeat, c.SSERotate
 	o.MaxBody, o.InFlight, o.Answers, o.PageBytes = maxBody(c, s.links != nil, s.log), c.Limits.InflightBytes, c.Limits.AnswerBytes, c.Limits.PageBytes
-	o.Level, o.Settings = s.node.ReplicaSet().Level, s.node.BucketPolicy()
+	o.Level, o.Settings, o.Awareness = s.node.ReplicaSet().Level, s.node.BucketPolicy(), s.awareness
 	if s.edge != nil {
 		o.Reader, o.Writer = s.edge.Reads, s.edge.Writer(s.node)
 		o.IsTail, o.PieceBytes, o.Present = s.edge.isTail, edgeserver.PieceBytes, s.node

@@ -26,6 +26,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/scrub"
 	"ursula/control/stores"
+	"ursula/core/awareness"
 	"ursula/core/feed"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
@@ -49,6 +50,7 @@ type Server struct {
 	issuer *jwt.Issuer   // nil without one
 
 	feed          *feed.Feed
+	awareness     *awareness.Hub
 	stores        *stores.Manager
 	node          *node.Node
 	cluster       *member              // nil on a standalone node
@@ -185,6 +187,7 @@ const pollsAgain = time.Second
 func (s *Server) open(ctx context.Context) (err error) {
 	s.connections = connectionLimit(s.config.Limits.Connections, s.env.OpenFiles, s.log)
 	s.feed = feed.New(feed.Options{Watches: waiters(s.config.Limits.Waiters, s.connections), Linger: pollsAgain})
+	s.awareness = s.newAwareness()
 	if s.telemetry, err = newTelemetry(s); err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ import (
 	"context"
 	"time"
 
+	"ursula/core/awareness"
 	"ursula/core/base/buffer"
 	"ursula/core/base/fair"
 	"ursula/core/feed"
@@ -52,11 +53,12 @@ type Problem struct {
 
 // Options configure a Server. All are required.
 type Options struct {
-	Feed    Feed
-	Reader  store.Reader // reads pages; its state may be outdated
-	Present store.Reader // looks up a stream's current state, linearizably
-	Lister  Lister
-	Explain func(stream.Name, error) Problem
+	Feed      Feed
+	Reader    store.Reader // reads pages; its state may be outdated
+	Present   store.Reader // looks up a stream's current state, linearizably
+	Lister    Lister
+	Awareness *awareness.Hub
+	Explain   func(stream.Name, error) Problem
 
 	Heartbeat time.Duration // longest silence on a connection
 }
@@ -118,7 +120,7 @@ const (
 )
 
 // Size is the number of streams that a request follows, and the total length of their names. A request that follows a
-// name prefix counts as following one stream.
+// name prefix counts as following one stream, and so does each awareness channel of a list.
 type Size struct{ Streams, NameBytes int }
 
 // Slots returns how many slots a request of this size takes: one for every 10 streams, or one for every 4 KiB of names

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/awareness"
 	"ursula/core/base/dirty"
 	"ursula/core/feed"
 	"ursula/core/stream"
@@ -14,14 +15,15 @@ import (
 
 // List sends one SSE client the data of a list of streams. The client chooses a start offset for each stream.
 type List struct {
-	server  *Server
-	client  *Client
-	cursors []*cursor // one per stream, in request order; up to half may be of streams already dropped
-	refused []refusal // unreadable streams, kept until their error events are sent
-	inbox   inbox
-	reads   reads
-	conn    *conn
-	changes *feed.Follower
+	server   *Server
+	client   *Client
+	cursors  []*cursor // one per stream, in request order; up to half may be of streams already dropped
+	refused  []refusal // unreadable streams, kept until their error events are sent
+	inbox    inbox
+	reads    reads
+	channels channels
+	conn     *conn
+	changes  *feed.Follower
 
 	open    Size // of the streams that are still followed
 	untried int  // cursors whose first read has not ended
@@ -35,43 +37,58 @@ type List struct {
 // refusal records a stream of the list that the client was not allowed to read when the request began, and the error to
 // report for it.
 type refusal struct {
-	name    stream.Name
+	key     awareness.Key // without a channel, unless the entry was for one
 	problem *Problem
 }
 
 // refusalOverhead is the size of a refusal struct in bytes, not counting the text of the stream's name.
-const refusalOverhead = 32
+const refusalOverhead = 48
 
-// List prepares a request that follows the given streams, whose names must be distinct. Call Run on the result to serve
-// the request. Until then, the result holds no resources, and client.Send and client.Load need not be set.
+// List prepares a request that follows the given streams and awareness channels, which must be distinct. Call Run on the
+// result to serve the request. Until then, the result holds no resources, and client.Send and client.Load need not be set.
 //
 // A stream that the client may not read does not make List fail; Run reports it in an event. List fails only if
 // client.MayFollow refuses the whole request.
-func (s *Server) List(client *Client, starts []Start) (*List, error) {
+func (s *Server) List(client *Client, starts []Start, channels ...ChannelStart) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
 	problems := make(map[Problem]*Problem) // most refusals have equal problems, so they share one copy
 	for _, start := range starts {
-		if err := client.MayRead(start.Name); err != nil {
-			if p := s.options.Explain(start.Name, err); !p.Temporary {
-				if problems[p] == nil {
-					problems[p] = new(p)
-				}
-				l.refused = append(l.refused, refusal{start.Name, problems[p]})
-				continue
-			}
+		if l.admit(awareness.Key{Stream: start.Name}, problems) {
+			l.cursors = append(l.cursors, &cursor{Start: start})
+			l.open = Size{l.open.Streams + 1, l.open.NameBytes + len(start.Name)}
 		}
-		l.cursors = append(l.cursors, &cursor{Start: start})
-		l.open = Size{l.open.Streams + 1, l.open.NameBytes + len(start.Name)}
+	}
+	l.untried, l.channels.list = len(l.cursors), l
+	for _, start := range channels {
+		if l.admit(start.Key, problems) {
+			l.channels.add(start)
+		}
 	}
 	if len(l.refused) > 0 {
 		if err := client.MayFollow(); err != nil { // the credential itself is refused, so fail the request instead of each stream
 			return nil, err
 		}
 	}
-	l.untried = len(l.cursors)
 	l.inbox = inbox{cursors: slices.Clone(l.cursors), signal: make(chan struct{}, 1), mem: s.allowance(client)}
 	slices.SortFunc(l.inbox.cursors, func(a, b *cursor) int { return cmp.Compare(a.Name, b.Name) })
 	return l, nil
+}
+
+// admit reports whether an entry of the list may be followed. If not, it records the refusal.
+func (l *List) admit(key awareness.Key, problems map[Problem]*Problem) bool {
+	err := l.client.MayRead(key.Stream)
+	if err == nil {
+		return true
+	}
+	p := l.server.options.Explain(key.Stream, err)
+	if p.Temporary {
+		return true
+	}
+	if problems[p] == nil {
+		problems[p] = new(p)
+	}
+	l.refused = append(l.refused, refusal{key, problems[p]})
+	return false
 }
 
 // Size returns the number of streams that the List currently follows, and the total length of their names. Streams that
@@ -82,7 +99,7 @@ func (l *List) Size() Size { return l.open }
 // but may not read, until Run has sent their error events.
 func (l *List) RefusedBytes() (bytes int64) {
 	for _, r := range l.refused {
-		bytes += int64(len(r.name) + refusalOverhead)
+		bytes += int64(len(r.key.Stream) + len(r.key.Channel) + refusalOverhead)
 	}
 	return bytes
 }
@@ -96,9 +113,11 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
 	defer l.reads.abandon()
+	defer l.channels.close()
 	defer l.conn.close()
 	for i := 0; i < len(l.refused) && ctx.Err() == nil; i++ {
-		l.conn.event("error", failure{Stream: l.refused[i].name.Path(), Problem: *l.refused[i].problem})
+		r := &l.refused[i]
+		l.conn.event("error", failure{Stream: r.key.Stream.Path(), Channel: r.key.Channel, Problem: *r.problem})
 	}
 	l.refused = nil
 	refusalsSent()
@@ -145,13 +164,14 @@ func (l *List) checkAll(ctx context.Context) {
 			l.mayRead(c)
 		}
 	}
+	l.channels.checkAll(ctx)
 	if overdue != nil && ctx.Err() == nil {
 		overdue.Stop()
 	}
 }
 
 // step is one iteration of the loop in Run. It starts as many queued reads as it may. Then it waits for one thing to
-// handle: new changes, a finished read, a Recheck, or a timer.
+// handle: new changes, a finished read, news of a channel, a Recheck, or a timer.
 func (l *List) step(ctx context.Context) {
 	for c := l.reads.next(); c != nil && ctx.Err() == nil; c = l.reads.next() {
 		if c.phase != queued { // the stream was dropped while it was queued
@@ -162,6 +182,7 @@ func (l *List) step(ctx context.Context) {
 			l.reads.start(ctx, c)
 		}
 	}
+	l.channels.start(ctx)
 	if l.untried == 0 {
 		l.conn.beginLifetime()
 	}
@@ -179,6 +200,12 @@ func (l *List) step(ctx context.Context) {
 			l.takeResult(&r)
 		}
 		l.reads.finish(&r)
+	case <-l.channels.signal():
+		l.channels.deliver(ctx)
+	case o := <-l.channels.opened:
+		l.channels.takeOpened(ctx, o)
+	case <-l.channels.retry:
+		l.channels.retryFailed()
 	case <-l.recheck:
 		l.checkAll(ctx)
 	case <-l.retry:
@@ -290,7 +317,8 @@ func (l *List) deliver(c *cursor, p part, always bool) {
 
 // failure is the JSON data of the SSE events "error" and "delayed", which report that a stream cannot be read.
 type failure struct {
-	Stream string `json:"stream_id"`
+	Stream  string `json:"stream_id"`
+	Channel string `json:"awareness,omitempty"`
 	Problem
 	Resume string `json:"next_offset,omitempty"`
 }
@@ -334,7 +362,7 @@ func (l *List) drop(c *cursor) {
 	l.open = Size{l.open.Streams - 1, l.open.NameBytes - len(c.Name)}
 	l.changes.Remove(feed.Stream(c.Name))
 	l.client.Shrink(l.open)
-	if l.open.Streams <= len(l.cursors)/2 {
+	if l.open.Streams-l.channels.open <= len(l.cursors)/2 {
 		l.cursors = stillOpen(l.cursors)
 		l.inbox.forget()
 	}
