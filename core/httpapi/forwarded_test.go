@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"ursula/core/awareness"
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 	"ursula/core/replication/forward"
@@ -23,6 +24,7 @@ func own() []error {
 		errNoRoute, errMethod, errLongName, errBucketName, namespace.ErrExists, namespace.ErrTooMany, namespace.ErrInUse, namespace.ErrSettings, errParameter, errHeader, errEmptyBody, errBodyTooLong, errBodyBroken,
 		errBodySlow, errCoding, errGzip, errOrigin, errDraining, errConnections, feed.ErrTooManyWaiters,
 		errAttributes, errFollowList, errTransaction, errTrimmed, errBeyondRecord, errFrames, errTooManyFrames, errNoSnapshot, errNeededSnapshot, errSnapshotDigest,
+		errEmptyMessage, awareness.ErrName, awareness.ErrUnknown, awareness.ErrLimit,
 		access.ErrDenied, access.ErrUnauthenticated, access.ErrThrottled, access.ErrUnverifiable, stream.ErrForkSize, store.ErrNoSeqRange,
 	}
 }
