@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"ursula/core/awareness"
-	"ursula/core/httpapi/problem"
 	"ursula/core/stream"
 )
 
@@ -176,32 +175,4 @@ func (h *awarenessHandler) create(w http.ResponseWriter, r *http.Request, key aw
 func writePosition(w http.ResponseWriter, status int, position uint64) {
 	setOffset(w.Header(), channelOffset(position))
 	w.WriteHeader(status)
-}
-
-// yjsError marks an error whose problem document gets the member "error" of the Yjs protocol.
-type yjsError struct{ error }
-
-// Unwrap returns the marked error.
-func (e yjsError) Unwrap() error { return e.error }
-
-// withYjsMember adds the member "error" to the problem document of a yjsError.
-func withYjsMember(p problem.Problem, err error) problem.Problem {
-	if _, ok := errors.AsType[yjsError](err); !ok {
-		return p
-	}
-	code := "INVALID_REQUEST"
-	switch {
-	case errors.Is(err, awareness.ErrUnknown):
-		code = "STREAM_NOT_FOUND"
-	case p.Status == http.StatusNotFound:
-		code = "DOCUMENT_NOT_FOUND"
-	case p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden:
-		code = "UNAUTHORIZED"
-	case p.Status == http.StatusTooManyRequests:
-		code = "RATE_LIMITED"
-	case p.Status >= http.StatusInternalServerError:
-		code = "INTERNAL_ERROR"
-	}
-	p.Extra = map[string]any{"error": map[string]string{"code": code, "message": p.Detail}}
-	return p
 }

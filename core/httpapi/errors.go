@@ -112,7 +112,10 @@ var errorTable = problem.Access(
 )
 
 // errorWriter responds with errors, and logs those that are the server's fault.
-type errorWriter struct{ log *slog.Logger }
+type errorWriter struct {
+	log      *slog.Logger
+	settings Settings
+}
 
 // fail sends the error response for err. Some errors need headers that describe the stream, such as the tail of a
 // closed stream. fail takes their values from result, the result of the failed command.
@@ -142,7 +145,7 @@ func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, res
 	if errors.Is(err, stream.ErrPrecondition) {
 		explainCondition(head, &result)
 	}
-	if writeProblem(w, err) == http.StatusInternalServerError {
+	if writeProblem(w, markDocumentError(e.settings, r, err)) == http.StatusInternalServerError {
 		e.log.ErrorContext(r.Context(), "request failed",
 			"method", r.Method, "path", r.URL.Path, "error", err)
 	}

@@ -53,7 +53,7 @@ func New(opts Options) *Handler {
 	var (
 		tracker   = newRequestTracker(o.Tails)
 		auth      = authorizer{o.Access}
-		errs      = errorWriter{o.Logger}
+		errs      = errorWriter{o.Logger, o.Settings}
 		ids       = identities{o.Level}
 		cursors   = cursors{o.Now}
 		public    = publicURL(o.PublicURL)

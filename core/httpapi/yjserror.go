@@ -1,0 +1,65 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+
+	"ursula/core/awareness"
+	"ursula/core/httpapi/problem"
+	"ursula/core/stream"
+)
+
+// yjsError marks an error whose problem document gets the member "error" of the Yjs protocol.
+type yjsError struct{ error }
+
+// Unwrap returns the marked error.
+func (e yjsError) Unwrap() error { return e.error }
+
+// markDocumentError returns err as a yjsError if the request is for a stream in a bucket with the setting yjs.
+//
+// It looks up the settings of an unknown bucket only for what a read or deletion has not found. Other errors may precede
+// the access check, and those of appends are written by event loops, which must not block.
+func markDocumentError(settings Settings, r *http.Request, err error) error {
+	t, invalid := parseTarget(r.URL)
+	if invalid != nil || t.name == "" || t.part != "" {
+		return err
+	}
+	found := settings.Of(t.bucket)
+	if r.Method != http.MethodPost && (errors.Is(err, stream.ErrNotFound) || errors.Is(err, errNoSnapshot) || isTrimmed(err)) {
+		if current, failed := settings.Find(r.Context(), t.name); failed == nil {
+			found = current
+		}
+	}
+	if found.Yjs {
+		return yjsError{err}
+	}
+	return err
+}
+
+// withYjsMember adds the member "error" to the problem document of a yjsError.
+func withYjsMember(p problem.Problem, err error) problem.Problem {
+	if _, ok := errors.AsType[yjsError](err); ok {
+		p.Extra = map[string]any{"error": map[string]string{"code": yjsCode(p.Status, err), "message": p.Detail}}
+	}
+	return p
+}
+
+func yjsCode(status int, err error) string {
+	switch {
+	case errors.Is(err, awareness.ErrUnknown):
+		return "STREAM_NOT_FOUND"
+	case errors.Is(err, errNoSnapshot):
+		return "SNAPSHOT_NOT_FOUND"
+	case status == http.StatusNotFound || errors.Is(err, stream.ErrGone):
+		return "DOCUMENT_NOT_FOUND"
+	case status == http.StatusGone:
+		return "OFFSET_EXPIRED"
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		return "UNAUTHORIZED"
+	case status == http.StatusTooManyRequests:
+		return "RATE_LIMITED"
+	case status >= http.StatusInternalServerError:
+		return "INTERNAL_ERROR"
+	}
+	return "INVALID_REQUEST"
+}
