@@ -117,7 +117,7 @@ const BuiltIn = "v1"
 // protocol. Its methods may be called concurrently.
 type Bucket struct {
 	name    string
-	root    string // URL below which the streams are
+	server  string // URL
 	options Options
 	listing *Stream
 
@@ -176,8 +176,8 @@ func OpenBucket(rawURL, bucket string, o Options) (*Bucket, error) {
 	if bucket == "" {
 		return nil, errors.New("the bucket has no name")
 	}
-	root, listing := bucketURLs(rawURL, bucket)
-	b := &Bucket{name: bucket, root: root, options: o}
+	_, listing := bucketURLs(rawURL, bucket)
+	b := &Bucket{name: bucket, server: rawURL, options: o}
 	var err error
 	b.listing, err = Open(listing, o)
 	return b, err
@@ -194,10 +194,12 @@ func bucketURLs(server, bucket string) (root, listing string) {
 }
 
 // Stream returns the client of one of the streams. It shares the bucket's token, also after a renewal.
-func (b *Bucket) Stream(name string) (*Stream, error) { return b.open(EscapeName(name)) }
+func (b *Bucket) Stream(name string) (*Stream, error) {
+	return b.open(streamURL(b.server, b.name, name))
+}
 
-func (b *Bucket) open(path string) (*Stream, error) {
-	s, err := Open(b.root+path, b.options)
+func (b *Bucket) open(rawURL string) (*Stream, error) {
+	s, err := Open(rawURL, b.options)
 	if err == nil {
 		s.token = b.listing.token
 	}

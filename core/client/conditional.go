@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 )
 
@@ -123,7 +122,7 @@ func (b *Bucket) Transact(ctx context.Context, key string, operations ...Operati
 	if err != nil {
 		return nil, fmt.Errorf("transaction: %w", err)
 	}
-	s, err := b.open(url.PathEscape(key) + "/$transaction")
+	s, err := b.open(b.transactionURL(key, operations))
 	if err != nil {
 		return nil, err
 	}

@@ -136,8 +136,8 @@ const builtInRoot = "/v1/stream/"
 func (s *Stream) part(name string, at Offset) *Stream {
 	part, u := *s, *s.url
 	path := u.EscapedPath() + "/" + name
-	if base, stream, builtIn := strings.Cut(u.EscapedPath(), builtInRoot); builtIn {
-		path = base + builtInRoot + "__ds/" + name + "/" + stream
+	if _, _, stream, inRoot := CutRoot(u.EscapedPath()); inRoot {
+		path = strings.TrimSuffix(u.EscapedPath(), stream) + "__ds/" + name + "/" + stream
 		if at != "" {
 			u.RawQuery = s.queryWith(url.Values{"offset": {string(at)}}).Encode()
 		}

@@ -60,11 +60,11 @@ func SignURL(rawURL string, secret []byte, p Permission) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	root, listing := bucketURLs(rawURL, p.Bucket)
+	_, listing := bucketURLs(rawURL, p.Bucket)
 	if p.Prefix {
 		return listing + "?" + url.Values{"live": {"sse"}, "prefix": {p.Name}, "token": {token}}.Encode(), nil
 	}
-	return root + EscapeName(p.Name) + "?token=" + token, nil
+	return streamURL(rawURL, p.Bucket, p.Name) + "?token=" + token, nil
 }
 
 // credential is the token that the streams of one client share.
