@@ -71,7 +71,7 @@ func (f *copyFlags) run(cmd *cobra.Command, c *connection, args []string) (err e
 	}
 	switch {
 	case f.prefix && job.From.CheckListable() != nil:
-		return usage.Errorf("with --prefix, SRC begins with /v1/stream/ or /BUCKET/; for other paths use --list")
+		return usage.Errorf("with --prefix, SRC begins with /v1/stream/ or /BUCKET/, or with /v1/buckets/BUCKET/stream/; for other paths use --list")
 	case cmd.Flags().Changed("list"):
 		if job.Names, err = f.readList(cmd, job.From); err != nil {
 			return err

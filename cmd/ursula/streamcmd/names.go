@@ -36,7 +36,7 @@ func (c *connection) resolve(cmd *cobra.Command, argument string) (*url.URL, err
 	if err != nil {
 		return nil, usage.Wrap(err)
 	}
-	if regexp.MustCompile(`^[^/]+:\d+/|(^|/)v1/stream/`).MatchString(argument) && !explicit && !c.exists(cmd.Context(), s.URL()) {
+	if regexp.MustCompile(`^[^/]+:\d+/|(^|/)v1/(streams?|buckets/[^/]+/stream)/`).MatchString(argument) && !explicit && !c.exists(cmd.Context(), s.URL()) {
 		return nil, notAName // it is probably a URL without its scheme
 	}
 	return url.Parse(s.URL())

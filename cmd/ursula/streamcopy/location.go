@@ -102,14 +102,14 @@ func (l *Location) CheckListable() error {
 
 // listing returns the listing of the names that begin with one.
 func (l *Location) listing(name string) (listing, error) {
-	base, prefix, builtIn := strings.Cut(l.Path()+name, "/v1/stream/")
-	bucket := client.BuiltIn
-	if !builtIn {
+	path := l.Path() + name
+	base, bucket, prefix, inRoot := client.CutRoot(path)
+	builtIn := inRoot && strings.HasPrefix(path, base+"/v1/stream/") // the root that other servers have, too
+	if !inRoot {
 		var inBucket bool
-		if bucket, prefix, inBucket = strings.Cut(strings.TrimPrefix(base, "/"), "/"); !inBucket || bucket == client.BuiltIn {
+		if bucket, prefix, inBucket = strings.Cut(strings.TrimPrefix(path, "/"), "/"); !inBucket || bucket == client.BuiltIn {
 			return listing{}, failure{ErrUnlistable}
 		}
-		base = ""
 	}
 	options := l.Options
 	options.Token = cmp.Or(l.URL.Query().Get("token"), options.Token)

@@ -21,6 +21,8 @@ func TestMintAcceptsEveryURLOfAStream(t *testing.T) {
 		"/docs/caf%C3%A9":                 {"docs", "café"},
 		"/docs/room/a":                    {"docs", "room/a"},
 		"/docs/room/a/bootstrap":          {"docs", "room/a"},
+		"/v1/buckets/docs/stream/a/b/c":   {"docs", "a/b/c"},
+		"/v1/streams/a":                   {"", "a"},
 		"/docs/a/snapshot/7":              {"docs", "a"},
 		"/v1/stream/docs/a/bootstrap":     {"", "docs/a/bootstrap"},
 		"/v1/stream/__ds/bootstrap/doc/1": {"", "doc/1"},

@@ -95,6 +95,8 @@ func TestMintAPrefix(t *testing.T) {
 	}
 	for path, want := range map[string]string{
 		"/v1/stream/inbox/a%20b/": "/v1/stream/__ds/streams inbox/a b/", "/docs/run-": "/docs/streams run-", "/docs/key/": "/docs/streams key/",
+		"/v1/buckets/docs/stream/a/b/c/": "/v1/buckets/docs/stream/__ds/streams a/b/c/",
+
 		"/v1/stream/": "", "/docs/": "", "/docs": "", "/docs/a?x=1": "", "/v1/stream/a*": "", "/v1/stream/a%2": "",
 	} {
 		printed, err := shell("mint", "--url-key", file, "--prefix", "http://localhost"+path)

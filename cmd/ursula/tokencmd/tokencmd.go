@@ -192,9 +192,10 @@ func parsePrefix(rawURL string) (*url.URL, stream.Name, error) {
 		return nil, "", usage.Errorf("with --prefix, URL is the beginning of streams' URLs, without a query, such as https://streams.example.com/v1/stream/inbox/ann/")
 	}
 	name = name[:len(name)-len(end)]
+	root, _, _, inRoot := httpapi.CutRoot(u.Path)
 	u.Path, u.RawPath, u.RawQuery = "/"+name.Bucket()+"/streams", "", url.Values{"live": {"sse"}, "prefix": {name.Path()}}.Encode()
-	if name.Bucket() == stream.DefaultBucket {
-		u.Path = httpapi.Root + "__ds/streams"
+	if inRoot {
+		u.Path = root + "__ds/streams"
 	}
 	return u, name, nil
 }
