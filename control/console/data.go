@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"ursula/core/httpapi"
 	"ursula/core/httpapi/problem"
 )
 
@@ -37,16 +38,34 @@ func fromScript(r *http.Request) bool {
 	return (site == "" || site == "same-origin") && (purpose == "" || purpose == "empty")
 }
 
-// streamPath returns the path of a stream in the public protocol, percent-encoded.
+// streamPath returns the path of a stream in the public protocol, percent-encoded: the short one if the stream has one.
 func streamPath(bucket, name string) string {
+	root, path := rootAndPath(bucket, name)
+	return root + path
+}
+
+// attributesPath returns the path of a stream's attributes in the public protocol.
+func attributesPath(bucket, name string) string {
+	root, path := rootAndPath(bucket, name)
+	if root == "/"+bucket+"/" {
+		return root + path + "/attrs"
+	}
+	return root + "__ds/attrs/" + path
+}
+
+// rootAndPath returns the two parts of streamPath.
+func rootAndPath(bucket, name string) (root, path string) {
 	segments := strings.Split(name, "/")
 	for i, s := range segments {
 		segments[i] = url.PathEscape(s)
 	}
-	if bucket == builtIn {
-		bucket += "/stream"
+	switch path = strings.Join(segments, "/"); {
+	case bucket == builtIn:
+		return httpapi.Root, path
+	case httpapi.IsStream(&url.URL{Path: "/" + bucket + "/" + name}):
+		return "/" + bucket + "/", path
 	}
-	return "/" + bucket + "/" + strings.Join(segments, "/")
+	return httpapi.RootOf(bucket), path
 }
 
 // builtIn is the bucket that every server has.

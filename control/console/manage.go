@@ -110,6 +110,6 @@ func (c *Console) checkName(w http.ResponseWriter, r *http.Request, path string)
 		reason = err.Error()
 	}
 	c.say(w, r, http.StatusBadRequest, "No stream can have this name", h.P(g.Text(reason)), h.P(g.Text(
-		"A name has no empty segment, and is not that of an extension. In a bucket it has one segment or two, and at most 122 bytes with the bucket's name.")))
+		"A name has no empty segment, does not begin with __ds, and has at most 1024 bytes with the bucket's name.")))
 	return false
 }

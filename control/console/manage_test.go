@@ -42,3 +42,23 @@ func TestTheFormIsValidatedAsARequestIs(t *testing.T) {
 		}
 	}
 }
+
+func TestTheFormCreatesStreamsThatHaveNoShortURL(t *testing.T) {
+	store := httpapitest.New()
+	api := httpapi.New(httpapi.Options{Access: access.AllowAll{}, Writer: store, Reader: store, Tails: store, Buckets: store.Buckets()})
+	api.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPut, "/docs", nil))
+	pages := console.New(console.Options{Streams: api, URL: func(*http.Request) string { return "http://streams.test" }})
+	for _, name := range []string{"a/b/c", "a/attrs", "streams", strings.Repeat("long", 200)} {
+		form := url.Values{"name": {name}, "type": {"text/plain"}, "title": {"Minutes"}}
+		r := httptest.NewRequest(http.MethodPost, console.Root+"create?bucket=docs", strings.NewReader(form.Encode()))
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		w := httptest.NewRecorder()
+		pages.ServeHTTP(w, r)
+		if read := get(api, httpapi.RootOf("docs")+name); w.Code != http.StatusSeeOther || read.Code != http.StatusOK {
+			t.Fatalf("%s: the form got %d, and a read %d", name, w.Code, read.Code)
+		}
+		if page := get(pages, w.Header().Get("Location")); page.Code != http.StatusOK || !strings.Contains(page.Body.String(), "Minutes") {
+			t.Errorf("%s: its page is %d %s", name, page.Code, page.Body)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -37,12 +36,8 @@ func titleAttributes(title string) string {
 
 // title returns the title in a stream's attributes, or "". The request belongs to one that has counted against the person's limits.
 func (c *Console) title(r *http.Request, bucket, name string) string {
-	path := streamPath(bucket, name) + "/attrs"
-	if bucket == builtIn {
-		path = strings.Replace(streamPath(bucket, name), "/v1/stream/", "/v1/stream/__ds/attrs/", 1)
-	}
 	var attributes struct{ Title string }
-	if a := c.ask(access.Further(r), http.MethodGet, path, nil); a.status == http.StatusOK {
+	if a := c.ask(access.Further(r), http.MethodGet, attributesPath(bucket, name), nil); a.status == http.StatusOK {
 		_ = json.Unmarshal(a.body.Bytes(), &attributes) // no title
 	}
 	return attributes.Title
