@@ -44,6 +44,7 @@ var testCounts = map[string]int{
 	"loads":    1,
 	"origins":  10,
 	"producer": 4,
+	"provider": 9,
 	"signed":   1,
 	"state":    4,
 	"whole":    5,
@@ -94,7 +95,7 @@ func balance(t *testing.T, server *deployment.Deployment, c *credentials.Credent
 
 // nodeSuites are those that run in Node, but for "loads", which is long.
 func nodeSuites() []string {
-	return []string{"basics", "chat", "live", "producer", "state", "whole", "yjs"}
+	return []string{"basics", "chat", "live", "producer", "provider", "state", "whole", "yjs"}
 }
 
 // TestBrowser runs what pages do in Chromium, from another origin than the server. Behind the proxies it
@@ -105,7 +106,7 @@ func TestBrowser(t *testing.T) {
 	harness.Parallel(t)
 	t.Run("direct", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
-		run(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins"}, []string{"chat", "events", "live", "origins"}), inBrowser)
+		run(t, server, nil, server.URL(), harness.Scale([]string{"events", "origins", "provider"}, []string{"chat", "events", "live", "origins", "provider"}), inBrowser)
 	})
 	t.Run("nginx", func(t *testing.T) {
 		server := deployment.Cluster(t, flags()...)
@@ -114,7 +115,7 @@ func TestBrowser(t *testing.T) {
 	t.Run("haproxy", func(t *testing.T) {
 		c := credentials.New(t)
 		server := deployment.Edges(t, 2, append(flags(), c.Flags()...)...)
-		run(t, server, c, balance(t, server, c), []string{"chat", "events", "live", "signed"}, inBrowser)
+		run(t, server, c, balance(t, server, c), append([]string{"chat", "events", "live", "signed"}, harness.Scale(nil, []string{"provider"})...), inBrowser)
 	})
 }
 
