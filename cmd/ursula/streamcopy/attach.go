@@ -52,6 +52,9 @@ func (t *transfer) forgetDestination() {
 }
 
 func (t *transfer) create(ctx context.Context, source state) (state, error) {
+	if source.needsFold() {
+		return state{}, failuref("%s", onlyInFold)
+	}
 	o, err := source.createOptions()
 	if err != nil {
 		return state{}, failuref("the source's expiry: %w", err)
@@ -103,7 +106,7 @@ func (t *transfer) loadOrigin(ctx context.Context, target state) error {
 		return err
 	}
 	if stored.endAt != "" && (stored.end > t.origin.end || t.origin.endAt == "") {
-		stored.made, stored.sent = stored.made || t.origin.made, t.origin.sent
+		stored.made, stored.reached, stored.sent = stored.made || t.origin.made, t.origin.reached, t.origin.sent
 		t.origin = stored
 	}
 	t.origin.epoch = stored.epoch
@@ -126,35 +129,43 @@ func (t *transfer) attach(ctx context.Context, source, target state) error {
 	} else if want != got { // the creator of the destination chose that
 		t.warnOnce("the source never expires, but the destination expires " + got)
 	}
-	shift := t.origin.shift
-	if t.origin.end == 0 {
-		var err error
-		if shift, err = t.guessShift(ctx, source, target); err != nil {
-			return err
-		}
+	a, err := t.align(ctx, source, target)
+	if err != nil {
+		return err
 	}
-	start := source.first - shift
-	if start < max(target.first, t.origin.floor) {
+	start := a.start
+	if start < max(target.first, a.floor) {
 		return conflictf("the destination lacks data that the source retains")
 	}
-	if start == 0 && source.needsSnapshot() && (target.tail == 0 || !target.conditional) || target.ursula && start > target.tail {
+	if start == 0 && source.needsSnapshot() && (target.tail == 0 || !target.conditional) || target.ursula && start > a.tail || a.unknown {
 		return t.bridge(ctx, source, target)
 	}
-	if start == target.tail && t.origin.end > 0 && start > t.origin.end && !t.origin.covers(target) {
+	if start == a.tail && t.origin.end > 0 && start > a.end && !t.origin.covers(target) {
 		return conflictf("the destination has data that may not be the source's, and the source has trimmed all that could be compared")
 	}
 	m := newMirror(t, target)
+	if !t.origin.covers(target) || t.replaced != "" { // otherwise the source may have hidden them from an earlier run
+		m.own.from = start
+	}
 	if err := m.skip(ctx, start); err != nil {
 		return err
 	}
 	if m.position < start {
 		return t.bridge(ctx, source, target)
 	}
-	if t.origin.shift = shift; source.first > 0 && (shift != 0 || t.origin.floor > 0) {
+	t.late = beganLate(source, target, m)
+	if source.needsFold() && (t.late || t.origin.floor > 0) {
+		return unsupportedf("%s", onlyInFold)
+	}
+	if t.origin.end == 0 {
+		t.origin.shift = source.first - start
+	}
+	if source.first > 0 && (t.late || t.origin.floor > 0) {
 		t.noteTrimmed(source.firstAt)
 	}
-	m.source, m.birth, t.fingerprint = source.incarnation, birthOf(t.sourceCreated), source.fingerprint()
-	t.mirror, t.start, t.at, t.position, t.closed = m, source.firstAt, source.firstAt, source.first, false
+	first := point{source.firstAt, source.first, start}
+	m.source, m.birth, m.span, t.fingerprint = source.incarnation, birthOf(t.sourceCreated), span{from: first, to: first}, source.fingerprint()
+	t.mirror, t.ruler, t.start, t.point, t.closed = m, newRuler(t.from, first), source.firstAt, first, false
 	return nil
 }
 
@@ -228,14 +239,16 @@ func (t *transfer) guessShift(ctx context.Context, source, target state) (int64,
 	if source.first == 0 || target.ursula && target.tail == 0 {
 		return source.first, nil
 	}
-	page, err := t.from.Page(ctx, source.firstAt, sampleBytes)
+	page, err := readContent(ctx, t.from, source, source.firstAt, sampleBytes)
 	if err != nil {
 		return 0, err
 	}
-	sample, err := content(page.Data, client.IsJSON(source.ContentType))
+	r := newRuler(t.to, target.firstPoint())
+	tail, err := r.find(ctx, target, storedOf, target.tail)
 	if err != nil {
 		return 0, err
 	}
+	sample := page.Data
 	shifts := []int64{source.first, 0}
 	sameSnapshot := source.snapshotAt != "" && source.snapshotDigest == target.snapshotDigest
 	if sameSnapshot {
@@ -246,7 +259,7 @@ func (t *transfer) guessShift(ctx context.Context, source, target state) (int64,
 		source.position(client.Offset(source.Header.Get("Stream-Digest-Start"))) == 0
 	for i, shift := range shifts {
 		start := source.first - shift
-		if start < target.first || target.tail+shift > source.tail {
+		if start < target.first || tail.position+shift > source.tail {
 			continue
 		}
 		m := newMirror(t, target)
@@ -270,6 +283,8 @@ func (t *transfer) guessShift(ctx context.Context, source, target state) (int64,
 // that no reader passes the gap with an old offset. hideGap then trims the filler and what precedes it.
 func (t *transfer) bridge(ctx context.Context, source, target state) error {
 	switch {
+	case source.needsFold():
+		return unsupportedf("%s", onlyInFold)
 	case source.snapshotAt == "":
 		return outdatedf("the source has trimmed data before it was copied, and has no snapshot in its place")
 	case !target.conditional:

@@ -5,21 +5,23 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"ursula/core/client"
 )
 
-// origin is what is known about where a destination's data came from.
+// origin is what is known about where a destination's data came from. Its positions are stored ones.
 type origin struct {
 	made        bool          // this copy created the destination
 	incarnation uint64        // of the source
 	birth       uint64        // of the source; see birthOf
-	shift       int64         // position in the source minus that in the destination
+	shift       int64         // position in the source minus that in the destination, at end
 	floor       int64         // what precedes this position is not part of the source's history, and has to be trimmed
 	end         int64         // position up to which the data came from the source; 0 if none is known to
 	endAt       client.Offset // the destination's offset there
-	sent        int64         // where the destination ends if the last append was stored although it failed
+	reached     client.Offset // a later offset up to which it did, whose position in the source is not known
+	sent        [2]int64      // where the destination ends if the last append was stored although it failed: without marks, and with them
 	epoch       uint64        // of the newest checkpoint
 }
 
@@ -64,7 +66,8 @@ func (o *origin) adopt(incarnation, birth uint64) {
 
 // covers reports whether all data of the destination came from the source.
 func (o origin) covers(target state) bool {
-	return o.endAt != "" && target.Next == o.endAt || o.sent > 0 && target.tail == o.sent
+	return o.endAt != "" && target.Next == o.endAt || o.reached != "" && target.Next == o.reached ||
+		target.tail > 0 && slices.Contains(o.sent[:], target.tail)
 }
 
 // checkpoints keep an origin in the destination's producer state. That state is written atomically with the data, is invisible

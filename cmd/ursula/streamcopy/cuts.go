@@ -19,7 +19,7 @@ const (
 
 // cuts are the positions in the destination at which appends of the source end, in ascending order. What precedes the first
 // one may be joined and divided. They matter in a stream that is not JSON: its bootstrap has a part for each append, and a
-// snapshot must lie between two.
+// snapshot must lie between two. In a JSON stream they become the offsets of State messages.
 type cuts []int64
 
 // last returns the last position, or 0.
@@ -46,7 +46,7 @@ func (c cuts) whole(position int64, n int) int {
 
 // learnCuts asks an Ursula source where its new appends end. Those before its snapshot cannot get a snapshot any more.
 func (t *transfer) learnCuts(ctx context.Context, source state) (cuts, error) {
-	from, position := t.at, t.position
+	from, position := t.at, t.stored
 	if source.snapshot > position {
 		from, position = source.snapshotAt, source.snapshot
 	}

@@ -4,39 +4,24 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"hash"
+	"math"
 	"net/http"
+	"slices"
 
 	"ursula/core/client"
+	"ursula/core/store/namespace"
 )
-
-// pageBytes is the size of the pages that Ursula is asked for. Other servers choose theirs.
-const pageBytes = 4 << 20
 
 // producer is the id of appends to a server without checkpoints. The epoch of an append is its position, so a server accepts one
 // append there: from whichever run or attempt comes first.
 const producer = "ursula-stream-copy"
 
-// messageEnd follows each JSON message in the content.
-const messageEnd = ",\n"
-
-// content returns the bytes of a page in a form that is the same on every server. It is the one that Ursula stores, so its
-// length is a difference of positions.
-func content(page []byte, isJSON bool) ([]byte, error) {
-	if !isJSON {
-		return page, nil
-	}
-	messages, err := client.Messages(page)
-	lines := bytes.NewBuffer(make([]byte, 0, len(page)))
-	for _, m := range messages {
-		err = errors.Join(err, json.Compact(lines, m))
-		lines.WriteString(messageEnd)
-	}
-	return lines.Bytes(), err
-}
+// afterState is added to those epochs after a State message. Earlier releases counted the offsets in such messages, so their epochs
+// are larger than the positions.
+const afterState = 1 << 52
 
 // mirror makes a stream hold some content exactly once, whatever part of that it has already: what is there is compared
 // instead of appended. After an error, the caller may write again from position on.
@@ -52,21 +37,31 @@ type mirror struct {
 	checkpoints checkpoints
 	report      reporter
 
+	span    span  // of the source
+	ruler   ruler // of the stream; its last point is at at
+	skipped int64 // JSON messages
+
+	firstState int64         // position of the first State message
+	appendedAt client.Offset // where the last append began
+	knowsJoins bool          // joins is up to date
+
 	position int64 // of the next content
 	at       client.Offset
 	ahead    []byte
 	etag     string // of the stream if it ends at at
 	atTail   bool   // it is known to have ended there
 
-	written, read hash.Hash     // of the content, and of the stream up to verified
-	verified      client.Offset // as far as the stream has been read back
+	written, read hash.Hash // of the content, and of the stream up to verified
+	verified      point     // as far as the stream has been read back
+	own           ownCheck
 }
 
 func newMirror(t *transfer, target state) *mirror {
 	target.Header = nil // mirrors of idle streams stay in memory
 	return &mirror{
 		stream: t.to, target: target, batcher: newBatcher(target), origin: &t.origin, checkpoints: t.checkpoints, report: t.report,
-		position: target.first, at: target.firstAt, verified: target.firstAt, written: sha256.New(), read: sha256.New(),
+		position: target.first, at: target.firstAt, verified: target.firstPoint(), written: sha256.New(), read: sha256.New(),
+		ruler: newRuler(t.to, target.firstPoint()), firstState: math.MaxInt64, own: ownCheck{from: math.MaxInt64},
 	}
 }
 
@@ -83,9 +78,39 @@ func (m *mirror) skip(ctx context.Context, to int64) error {
 		}
 		n := min(int64(len(m.ahead)), to-m.position)
 		m.written.Write(m.ahead[:n])
-		m.position, m.ahead = m.position+n, m.ahead[n:]
+		m.skipped += int64(bytes.Count(m.ahead[:n], []byte{'\n'}))
+		m.position, m.ahead, m.frames.scanned = m.position+n, m.ahead[n:], m.position+n
 	}
 	return nil
+}
+
+// begin takes what a page of the source shows besides its data.
+func (m *mirror) begin(s span, page content) {
+	m.span = s
+	m.frames.forget(m.position)
+	m.frames.scan(s.from.position, page.Data, page.UpToDate || page.Closed)
+	if m.json {
+		m.cuts, m.owned = page.appends(s.from.position), page.ownOffsets(s.from.position)
+		m.notice(s.from.position, page)
+		m.knowsJoins = m.knowsJoins && !m.target.ursula // its setting may change
+	}
+}
+
+// notice takes note of the State messages in a page of either stream.
+func (m *mirror) notice(position int64, page content) {
+	if len(page.states) > 0 {
+		m.firstState, m.own.hidden = min(m.firstState, position+int64(page.states[0].start)), m.own.hidden || page.added
+	}
+}
+
+// whole returns how many of the next n bytes of content leave no append of the source, or else no frame, incomplete.
+func (m *mirror) whole(n int) int {
+	n = m.cuts.whole(m.position, n)
+	end := m.position + int64(n)
+	if _, isCut := slices.BinarySearch(m.cuts, end); isCut || end <= m.target.tail {
+		return n
+	}
+	return m.frames.whole(m.position, n)
 }
 
 // write adds content, which consists of whole messages.
@@ -113,13 +138,30 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 			return err
 		}
 		m.written.Write(data[:n])
+		m.own.written.add(m.owned.from(max(m.position, m.own.from)).before(m.position + int64(n)))
 		m.report.read(m.size(data[:n]))
 		m.position, data = m.position+int64(n), data[n:]
-		if len(m.ahead) == 0 && m.position >= m.origin.end {
-			m.origin.end, m.origin.endAt = m.position, m.at
+		if len(m.ahead) == 0 && m.ruler.last().stored >= m.origin.end {
+			m.extendOrigin()
 		}
 	}
 	return nil
+}
+
+// extendOrigin records that the stream has come from the source up to at.
+func (m *mirror) extendOrigin() {
+	o, end := m.origin, m.ruler.last().stored
+	if stored, known := m.span.stored(m.position); known {
+		o.end, o.endAt, o.shift, o.reached = end, m.at, stored-end, ""
+	} else {
+		o.reached = m.at
+	}
+}
+
+// advance moves at past n bytes of content.
+func (m *mirror) advance(at client.Offset, n int) {
+	m.ruler.pass(m.ruler.last().after(m.target, at, n))
+	m.at = at
 }
 
 var errDuplicate = errors.New("the destination remembers an append at this position, but does not have its data")
@@ -133,15 +175,15 @@ func overtaken(err error) bool {
 // look returns when ahead has bytes, or the stream is known to end at at.
 func (m *mirror) look(ctx context.Context) error {
 	for len(m.ahead) == 0 && !m.atTail {
-		page, data, err := m.page(ctx, m.at)
+		page, err := readContent(ctx, m.stream, m.target, m.at, pageBytes)
 		if err != nil {
 			return err
 		}
-		if m.verified == m.at {
-			m.read.Write(data)
-			m.verified = page.Next
+		if m.verified.at == m.at {
+			m.hash(page)
 		}
-		if m.at, m.ahead = page.Next, data; len(data) > 0 || !page.UpToDate && !page.Closed {
+		m.advance(page.Next, len(page.Data))
+		if m.ahead = page.Data; len(page.Data) > 0 || !page.UpToDate && !page.Closed {
 			continue
 		}
 		target, err := inspect(ctx, m.stream)
@@ -156,20 +198,69 @@ func (m *mirror) look(ctx context.Context) error {
 	return nil
 }
 
-func (m *mirror) page(ctx context.Context, at client.Offset) (page client.Batch, data []byte, err error) {
-	if page, err = m.stream.Page(ctx, at, pageBytes); err == nil {
-		data, err = content(page.Data, m.json)
+// hash adds the page at verified to what has been read back.
+func (m *mirror) hash(page content) {
+	m.read.Write(page.Data)
+	m.notice(m.verified.position, page)
+	m.own.read.add(page.ownOffsets(m.verified.position).from(m.own.from))
+	m.verified = m.verified.after(m.target, page.Next, len(page.Data))
+}
+
+// learnJoins finds out whether the stream's server adds offsets. Ursula says so in any read. Others show it in a State message.
+func (m *mirror) learnJoins(ctx context.Context) error {
+	at := m.appendedAt
+	if m.target.ursula {
+		at = m.at
 	}
-	return page, data, err
+	if m.knowsJoins || !m.json || len(m.cuts) == 0 || at == "" {
+		return nil
+	}
+	page, err := readContent(ctx, m.stream, m.target, at, 1)
+	if err == nil && (m.target.ursula || len(page.states) > 0) {
+		m.joins, m.knowsJoins = !page.added, true
+	}
+	return err
+}
+
+// mayBeDocument reports whether the setting yjs would apply to the stream.
+func (m *mirror) mayBeDocument() bool {
+	return m.target.conditional && namespace.IsDocument(m.target.ContentType)
+}
+
+// checkSplit fails if a frame that the server has refused must stay whole. It asks with a closure out of sequence, which a
+// bucket with the setting yjs ignores, and any other refuses.
+func (m *mirror) checkSplit(ctx context.Context, refused batch, refusal error) error {
+	if refused.unit != oneFrame || !m.mayBeDocument() {
+		return nil
+	}
+	q := client.Sequence{Producer: m.checkpoints.data + ":unused", First: 1, Last: 1}
+	closure := client.AppendOptions{ContentType: m.target.ContentType, Close: true}
+	_, err := m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: closure, ETag: m.etag, Sequence: &q})
+	if err == nil {
+		return unsupportedf("a Yjs update of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)
+	} else if hasStatus(err, http.StatusConflict) {
+		return nil
+	}
+	return err
 }
 
 // append appends the first bytes of data, and returns their number.
 func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
-	for {
-		b := m.next(m.position, data)
+	if err := m.learnJoins(ctx); err != nil {
+		return 0, err
+	}
+	count := m.count
+	if m.json && m.position == 0 {
+		count = 1 // a page of another server may be the whole stream, and its checkpoint would come late
+	}
+	for m.own.from = min(m.own.from, m.position); ; {
+		b := m.next(m.position, data, count)
 		outcome, err := m.send(ctx, b)
-		if hasStatus(err, http.StatusRequestEntityTooLarge) {
-			if err = m.shrink(b, err, m.report); err == nil {
+		if refusal := err; hasStatus(refusal, http.StatusRequestEntityTooLarge) {
+			if err = m.checkSplit(ctx, b, refusal); err == nil {
+				err = m.shrink(b, refusal, m.report)
+			}
+			if err == nil {
 				continue
 			}
 		}
@@ -180,7 +271,8 @@ func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 			m.atTail = false
 			return 0, err
 		}
-		m.at, m.etag, m.origin.sent = outcome.Next, outcome.ETag, 0
+		m.appendedAt, m.etag, m.origin.sent = m.at, outcome.ETag, [2]int64{}
+		m.advance(outcome.Next, b.size)
 		m.report.appended(m.size(data[:b.size]))
 		return b.size, nil
 	}
@@ -188,13 +280,20 @@ func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 
 func (m *mirror) send(ctx context.Context, b batch) (client.Outcome, error) {
 	m.origin.adopt(m.source, m.birth)
+	tail := m.ruler.last().stored
 	if !m.target.conditional {
-		receipt, err := m.stream.AppendOnce(ctx, client.Sequence{Producer: producer, Epoch: uint64(m.position)}, m.target.ContentType, b.bodies[0])
+		q := client.Sequence{Producer: producer, Epoch: uint64(tail)}
+		if !m.target.ursula && m.firstState < m.position {
+			q.Epoch += afterState
+		}
+		receipt, err := m.stream.AppendOnce(ctx, q, m.target.ContentType, b.bodies[0])
 		return client.Outcome{Next: receipt.Next, Duplicate: receipt.Duplicate}, err
 	}
-	m.origin.sent = m.position + int64(b.size)
-	q := m.origin.sequence(m.checkpoints.data, m.origin.sent+m.origin.shift)
-	if len(b.bodies) > 1 || q.Epoch <= m.origin.epoch { // the latter if data is appended again after a filler
+	plain, marked := m.stored(b)
+	m.origin.sent = [2]int64{tail + plain, tail + marked}
+	end, known := m.span.stored(m.position + int64(b.size))
+	q := m.origin.sequence(m.checkpoints.data, end)
+	if len(b.bodies) > 1 || !known || q.Epoch <= m.origin.epoch { // the last if data is appended again after a filler
 		return m.stream.AppendBatchIf(ctx, b.bodies, m.target.ContentType, m.etag)
 	}
 	return m.stream.AppendIf(ctx, b.bodies[0], client.Condition{AppendOptions: client.AppendOptions{ContentType: m.target.ContentType}, ETag: m.etag, Sequence: &q})
@@ -217,23 +316,27 @@ func (m *mirror) verify(ctx context.Context) error {
 		m.origin.made = false // somebody else has written to it
 		return conflictf("verify: the destination returns other data than it was sent")
 	}
+	if m.own.differs() {
+		m.origin.made = false
+		return conflictf("verify: the destination has other values of headers.offset than the source")
+	}
 	m.origin.adopt(m.source, m.birth)
-	m.origin.end, m.origin.endAt = m.position, m.at
+	m.extendOrigin()
+	m.frames.forget(m.position)
 	return nil
 }
 
 // readBack hashes the stream's data from verified to at.
 func (m *mirror) readBack(ctx context.Context) error {
-	for m.verified != m.at {
-		page, data, err := m.page(ctx, m.verified)
+	for m.verified.at != m.at {
+		page, err := readContent(ctx, m.stream, m.target, m.verified.at, pageBytes)
 		if err != nil {
 			return fmt.Errorf("verify: %w", err)
 		}
-		if page.Next == m.verified {
+		if page.Next == m.verified.at {
 			return fmt.Errorf("verify: %w", client.ErrRewound)
 		}
-		m.read.Write(data)
-		if m.verified = page.Next; m.verified > m.at { // somebody else has appended
+		if m.hash(page); m.verified.at > m.at { // somebody else has appended
 			return errOvertaken
 		}
 	}
@@ -241,11 +344,19 @@ func (m *mirror) readBack(ctx context.Context) error {
 }
 
 // close closes a verified stream.
-func (m *mirror) close(ctx context.Context) (err error) {
+func (m *mirror) close(ctx context.Context) error {
+	q := m.origin.sequence(m.checkpoints.data, m.origin.end+m.origin.shift)
+	if q.Epoch++; q.Epoch > m.origin.epoch {
+		return m.closeWith(ctx, &q)
+	}
+	return m.closeWith(ctx, nil)
+}
+
+// closeWith closes the stream with a checkpoint, which may be nil.
+func (m *mirror) closeWith(ctx context.Context, q *client.Sequence) (err error) {
 	var final client.Outcome
-	q := m.origin.sequence(m.checkpoints.data, m.position+m.origin.shift)
-	if q.Epoch++; m.target.conditional && q.Epoch > m.origin.epoch {
-		final, err = m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: &q})
+	if m.target.conditional {
+		final, err = m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: q})
 	} else {
 		final.Next, err = m.stream.Close(ctx)
 	}

@@ -28,11 +28,25 @@ func (t *transfer) settle(ctx context.Context, source, target state, attributes 
 		if err := t.mirror.close(ctx); err != nil {
 			return err
 		}
-		return t.confirm(ctx, "the closure", func(now state) bool { return now.Closed })
+		return t.confirmClosure(ctx)
 	case !t.closed && target.Closed:
 		return &conflict{reason: "the destination is closed, and the source is open", ahead: true}
 	}
 	return nil
+}
+
+// confirmClosure fails unless the destination is closed. A bucket with the setting yjs may take a closure with a checkpoint
+// for that of an editor, and ignore it. It then gets one without.
+func (t *transfer) confirmClosure(ctx context.Context) error {
+	closed := func(now state) bool { return now.Closed }
+	err := t.confirm(ctx, "the closure", closed)
+	if _, ignored := errors.AsType[unconfirmed](err); !ignored || !t.mirror.mayBeDocument() {
+		return err
+	}
+	if err := t.mirror.closeWith(ctx, nil); err != nil {
+		return err
+	}
+	return t.confirm(ctx, "the closure", closed)
 }
 
 // confirm fails unless the destination shows a change that it has accepted.
@@ -51,7 +65,8 @@ func (t *transfer) confirm(ctx context.Context, change unconfirmed, shows func(s
 
 // hideGap publishes the snapshot and trims a filler as soon as the destination has reached the snapshot.
 func (t *transfer) hideGap(ctx context.Context, source state) error {
-	if m := t.mirror; m.target.first < t.origin.floor && m.position+t.origin.shift >= source.snapshot {
+	m := t.mirror
+	if stored, known := m.span.stored(m.position); m.target.first < t.origin.floor && known && stored >= source.snapshot {
 		return t.copySnapshot(ctx, source)
 	}
 	return nil
@@ -70,7 +85,7 @@ func (t *transfer) copySnapshot(ctx context.Context, source state) error {
 	case !source.ursula:
 		t.warnOnce("the snapshot was not copied: that takes Ursula 0.3 or later at the source")
 		return nil
-	case !m.target.ursula && t.origin.shift > 0:
+	case !m.target.ursula && t.late:
 		return unsupportedf("the source is trimmed and needs its snapshot, and the destination's server has none")
 	case !m.target.ursula:
 		t.warnOnce("the snapshot was not copied: the destination's server has none")
@@ -83,16 +98,30 @@ func (t *transfer) copySnapshot(ctx context.Context, source state) error {
 	if target.incarnation != t.incarnation {
 		return errChanged
 	}
-	if target.snapshotDigest != source.snapshotDigest || target.snapshot != source.snapshot-t.origin.shift {
-		if err := t.publish(ctx, source, target); err != nil {
+	position, err := t.locate(ctx, source, target, source.snapshot)
+	if err != nil {
+		return err
+	}
+	if target.snapshotDigest != source.snapshotDigest || target.snapshot != position {
+		if err := t.publish(ctx, source, target, position); err != nil {
 			return err
 		}
 	}
 	return t.trim(ctx, source, target)
 }
 
-func (t *transfer) publish(ctx context.Context, source, target state) error {
-	position, both := source.snapshot-t.origin.shift, source.history()+" "+target.history()
+// locate returns the destination's stored position for one of the source that has been copied.
+func (t *transfer) locate(ctx context.Context, source, target state, stored int64) (int64, error) {
+	p, err := t.ruler.find(ctx, source, storedOf, stored)
+	if err == nil {
+		p, err = t.mirror.ruler.find(ctx, target, positionOf, p.position)
+	}
+	return p.stored, err
+}
+
+// publish gives the destination the source's snapshot, at a stored position.
+func (t *transfer) publish(ctx context.Context, source, target state, position int64) error {
+	both := source.history() + " " + target.history()
 	if target.snapshotAt != "" && target.snapshot >= position {
 		return &conflict{reason: "the destination has another snapshot, which is not older than the source's", ahead: true}
 	}
@@ -129,21 +158,25 @@ func (t *transfer) publish(ctx context.Context, source, target state) error {
 }
 
 // trim trims a destination that has the source's snapshot: as far as it would otherwise serve an incomplete history, and with
-// mayDelete as far as the source is trimmed.
+// mayDelete as far as the source is trimmed, unless a fold keeps the rows there.
 func (t *transfer) trim(ctx context.Context, source, target state) error {
-	first, needed := source.first-t.origin.shift, t.origin.floor
-	if t.origin.shift > 0 && needed == 0 && target.first == 0 { // the copy began after the source was trimmed
+	first, err := t.locate(ctx, source, target, source.first)
+	if err != nil {
+		return err
+	}
+	needed := t.origin.floor
+	if t.late && needed == 0 && target.first == 0 {
 		if needed = first; first == 0 {
 			return t.bridge(ctx, source, target) // Ursula cannot trim at position 0
 		}
 	}
-	if t.mayDelete && t.origin.made && !t.alike && first > max(needed, target.first) {
+	if t.mayDelete && t.origin.made && !t.alike && !source.needsFold() && first > max(needed, target.first) {
 		if err := t.trimAt(ctx, target, first); !hasCode(err, "invalid-offset") {
 			return err
 		}
 		t.warnOnce("the copy keeps data that the source has trimmed, because that ends inside appends that were joined")
 	}
-	err := t.trimAt(ctx, target, needed)
+	err = t.trimAt(ctx, target, needed)
 	if hasCode(err, "invalid-offset") {
 		return t.bridge(ctx, source, target)
 	}

@@ -21,6 +21,8 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/store"
+	"ursula/core/store/folded"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
@@ -42,13 +44,14 @@ const (
 
 // site is the protocol's handler on a real state machine. A copy reaches it without a network.
 type site struct {
-	t       *testing.T
-	host    string
-	release release
-	maxBody int64
-	store   *httpapitest.Store
-	handler http.Handler
-	elapsed atomic.Int64 // added to its clock
+	t        *testing.T
+	host     string
+	release  release
+	maxBody  int64
+	store    *httpapitest.Store
+	handler  http.Handler
+	settings namespace.Settings // of all its buckets
+	elapsed  atomic.Int64       // added to its clock
 
 	// around may answer a request of the copy itself, or watch it.
 	around func(r *http.Request, serve func() *http.Response) (*http.Response, error)
@@ -71,10 +74,16 @@ func (s *site) use(store *httpapitest.Store) {
 	s.store = store
 	s.store.Now = func() time.Time { return time.Unix(1_800_000_000, s.elapsed.Load()) }
 	s.handler = httpapi.New(httpapi.Options{
-		Access: s, Writer: nodeWriter{s.store}, Reader: s.store, Records: s.store, Tails: s.store, Buckets: s.store.Buckets(), Changes: s.store.Feed,
-		MaxBody: s.maxBody,
+		Access: s, Writer: nodeWriter{s.store}, Reader: folded.Reader{Reader: s.store}, Records: s.store, Tails: s.store, Buckets: s.store.Buckets(), Changes: s.store.Feed,
+		MaxBody: s.maxBody, Settings: s,
 	})
 }
+
+// Of implements httpapi.Settings.
+func (s *site) Of(string) namespace.Settings { return s.settings }
+
+// Find implements httpapi.Settings.
+func (s *site) Find(context.Context, stream.Name) (namespace.Settings, error) { return s.settings, nil }
 
 // rebuild restarts the site without its data, and returns that.
 func (s *site) rebuild() (lost *httpapitest.Store) {

@@ -26,6 +26,7 @@ type state struct {
 	firstAt, snapshotAt   client.Offset // of the first retained byte, and of the snapshot if there is one
 	first, snapshot, tail int64
 	snapshotDigest        string
+	folded                bool // a read from the beginning returns a fold
 }
 
 // inspect sends a HEAD.
@@ -47,6 +48,7 @@ func newState(info client.Info) state {
 	first := client.Offset(info.Header.Get("Stream-Retained-Offset"))
 	st := state{Info: info, extended: first != "", firstAt: client.Start}
 	st.snapshotAt, st.snapshotDigest = client.Offset(info.Header.Get("Stream-Snapshot-Offset")), info.Header.Get("Stream-Snapshot-Digest")
+	st.folded = info.Header.Get("Stream-Compacted-Offset") != ""
 	tail, err := stream.ParseOffset(string(info.Next))
 	if first == "" || err != nil {
 		return st
@@ -84,7 +86,7 @@ func (s state) offsetAt(ctx context.Context, of *client.Stream, position int64) 
 	}
 	at := s.firstAt // only the server knows where the offsets of a fork or a restored stream change
 	for s.position(at) < position {
-		page, err := of.Page(ctx, at, min(position-s.position(at), pageBytes))
+		page, err := readWritten(ctx, of, at, min(position-s.position(at), pageBytes))
 		if err != nil || page.Next == at {
 			return "", cmp.Or(err, errChanged)
 		}
@@ -111,6 +113,15 @@ func (s state) version() string { return fmt.Sprint(s.history(), " ", s.Next, " 
 
 // needsSnapshot reports whether the server refuses a read from the beginning, because a snapshot replaces trimmed data.
 func (s state) needsSnapshot() bool { return s.first > 0 && s.snapshotAt != "" }
+
+// needsFold reports whether the stream may have rows that are only in its fold.
+func (s state) needsFold() bool { return s.first > 0 && s.folded }
+
+// uneven reports whether the stream's positions may count more than its content: marks, and offsets that writers have set.
+func (s state) uneven() bool { return s.ursula && client.IsJSON(s.ContentType) }
+
+// firstPoint returns the first retained byte, with a position that is the stored one.
+func (s state) firstPoint() point { return point{s.firstAt, s.first, s.first} }
 
 func (s state) mediaType() string {
 	kind, _, _ := mime.ParseMediaType(cmp.Or(s.ContentType, stream.DefaultContentType))

@@ -53,8 +53,10 @@ type transfer struct {
 	// How far the source has been copied. mirror is nil until attach has aligned the streams.
 	mirror      *mirror
 	fingerprint string        // of the source
-	start, at   client.Offset // of the source: the data between them is in the mirror
-	position    int64         // of at
+	start       client.Offset // of the source: the data from there to point is in the mirror
+	point                     // of the source
+	ruler       ruler         // of the source
+	late        bool          // the copy began after the source was trimmed
 	closed      bool          // the source ends at at
 	settled     string        // version of the source that the destination was last confirmed to match
 
@@ -170,7 +172,7 @@ func (t *transfer) update(ctx context.Context, source, target state, d depth) er
 		return err
 	}
 	if !source.ursula && !read && (d == final || t.closed && !target.Closed) {
-		if err := t.reread(ctx); err != nil {
+		if err := t.reread(ctx, source); err != nil {
 			return err
 		}
 	}
@@ -190,7 +192,7 @@ func (t *transfer) update(ctx context.Context, source, target state, d depth) er
 
 // continues reports whether both streams still have the offsets at which the copy stands.
 func (t *transfer) continues(source, target state) bool {
-	return source.fingerprint() == t.fingerprint && source.first <= t.position &&
+	return source.fingerprint() == t.fingerprint && source.first <= t.stored &&
 		(source.Next == "" || source.Next >= t.at) && target.Next >= t.mirror.at
 }
 
@@ -198,7 +200,7 @@ func (t *transfer) continues(source, target state) bool {
 func (t *transfer) catchUp(ctx context.Context, source state) error {
 	m := t.mirror
 	m.document = source.snapshotAt != ""
-	defer func() { m.cuts = nil }()
+	defer func() { m.cuts, m.owned = nil, nil }()
 	if err := t.hideGap(ctx, source); err != nil {
 		return err
 	}
@@ -208,8 +210,8 @@ func (t *transfer) catchUp(ctx context.Context, source state) error {
 	}
 	joins := m.json || !source.ursula || !m.target.ursula
 	var rest []byte // the beginning of an append that continues in the next page
-	position := t.position
-	for page, err := range t.from.Pages(ctx, t.at) {
+	for from := t.point; ; {
+		page, err := readAppends(ctx, t.from, source, from.at)
 		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) && t.at == client.Start && refused.Next != "" {
 			if source.snapshotAt != "" {
 				return unsupportedf("the source is trimmed and needs its snapshot, which takes Ursula 0.3 or later at the source")
@@ -218,39 +220,41 @@ func (t *transfer) catchUp(ctx context.Context, source state) error {
 			t.noteTrimmed(refused.Next)
 			return t.catchUp(ctx, source)
 		}
-		if err == nil && source.ursula && position == 0 { // every incarnation accepts this offset
+		if err == nil && source.ursula && from.stored == 0 { // every incarnation accepts this offset
 			err = t.confirmSource(ctx, source)
-		}
-		if err == nil {
-			page.Data, err = content(page.Data, m.json)
 		}
 		if err != nil {
 			return err
 		}
+		to := from.after(source, page.Next, len(page.Data))
+		if !source.ursula {
+			to.stored = from.stored + int64(page.served)
+		}
+		m.begin(span{from, to, !source.ursula}, page)
 		rest = append(rest, page.Data...)
-		written := min(int64(len(rest)), m.position+t.origin.shift-position) // before an earlier error
-		rest, position = rest[written:], position+written
+		rest = rest[len(rest)-int(max(to.position-m.position, 0)):] // some may have been written before an error
 		if end := m.position + int64(len(rest)); !joins && end > max(m.position, m.target.tail, m.cuts.last()) {
 			if m.cuts, err = t.learnCuts(ctx, source); err != nil {
 				return err
 			}
 			joins = len(m.cuts) == 1 && source.tail-t.origin.shift > m.cuts[0]
 		}
-		n := m.cuts.whole(m.position, len(rest))
+		n := m.whole(len(rest))
 		if err := m.write(ctx, rest[:n]); err != nil {
 			return err
 		}
-		if rest, position = rest[n:], position+int64(n); len(rest) == 0 && position == m.position+t.origin.shift {
-			t.at, t.position, t.closed = page.Next, position, page.Closed
+		if rest, from = rest[n:], to; to.position == m.position {
+			t.point, t.closed = to, page.Closed
+			t.ruler.pass(to)
 		}
 		if err := t.hideGap(ctx, source); err != nil {
 			return err
 		}
-		if source.ursula && t.at == page.Next && t.at >= source.Next {
+		if page.UpToDate || page.Closed || source.ursula && t.at == page.Next && t.at >= source.Next {
 			break
 		}
 	}
-	if t.position != m.position+t.origin.shift {
+	if t.position != m.position {
 		return client.ErrRewound
 	}
 	if source.ursula && t.at < source.Next {
@@ -261,22 +265,20 @@ func (t *transfer) catchUp(ctx context.Context, source state) error {
 
 // reread compares the source with what was copied from it. The offsets of a server other than Ursula do not show whether a
 // stream was recreated.
-func (t *transfer) reread(ctx context.Context) error {
+func (t *transfer) reread(ctx context.Context, source state) error {
 	sum, left := sha256.New(), t.position
-	for page, err := range t.from.Pages(ctx, t.start) {
+	for at := t.start; ; {
+		page, err := readContent(ctx, t.from, source, at, pageBytes)
 		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) && refused.Next != "" {
 			t.report.note(trimmed, "the data before offset %s was not compared again", refused.Next)
 			return nil
-		}
-		if err == nil {
-			page.Data, err = content(page.Data, t.mirror.json)
 		}
 		if err != nil {
 			return err
 		}
 		n := min(left, int64(len(page.Data)))
 		sum.Write(page.Data[:n])
-		if left -= n; left == 0 {
+		if left, at = left-n, page.Next; left == 0 || page.UpToDate || page.Closed {
 			break
 		}
 	}
