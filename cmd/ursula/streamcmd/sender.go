@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/client"
 	"ursula/core/stream"
+	"ursula/core/stream/message"
 )
 
 // sender appends items in batches, each exactly once and in order.
@@ -240,7 +241,10 @@ func endsWith(ctx context.Context, s *client.Stream, end client.Offset, data []b
 	if err == nil && isJSON {
 		page.Data, err = stored(page.Data)
 	}
-	return bytes.Equal(page.Data, data), err == nil && page.Next == end
+	if page.Offsets {
+		page.Data, data = withoutOffsets(page.Data), withoutOffsets(data)
+	}
+	return bytes.Equal(page.Data, data), err == nil && page.Next == end && page.Snapshot == ""
 }
 
 // maxSearched limits the bytes that contains reads.
@@ -253,7 +257,7 @@ func contains(ctx context.Context, s *client.Stream, offset client.Offset, data 
 	var window []byte
 	if err == nil && isJSON {
 		data, err = stored(bytes.Join([][]byte{{'['}, data, {']'}}, nil))
-		data, window = append([]byte{'\n'}, data...), []byte{'\n'} // so that only a whole message matches
+		window = []byte{'\n'}
 	}
 	if err != nil {
 		return false, false
@@ -264,11 +268,18 @@ func contains(ctx context.Context, s *client.Stream, offset client.Offset, data 
 		if err == nil && isJSON {
 			page.Data, err = stored(page.Data)
 		}
-		if err != nil {
+		if err != nil || page.Snapshot != "" {
 			return false, false
 		}
-		window = append(window[max(0, len(window)-len(data)):], page.Data...)
-		if bytes.Contains(window, data) {
+		sought := data
+		if page.Offsets {
+			page.Data, sought = withoutOffsets(page.Data), withoutOffsets(data)
+		}
+		if isJSON { // so that only a whole message matches
+			sought = append([]byte{'\n'}, sought...)
+		}
+		window = append(window[max(0, len(window)-len(sought)):], page.Data...)
+		if bytes.Contains(window, sought) {
 			return true, true
 		}
 		if searched += len(page.Data); searched > maxSearched {
@@ -278,5 +289,17 @@ func contains(ctx context.Context, s *client.Stream, offset client.Offset, data 
 	return false, true
 }
 
-// stored returns the form in which Ursula stores the messages of an array.
+// stored returns the form in which Ursula stores the messages of an array, apart from marks. The last message of an append
+// has none.
 func stored(array []byte) ([]byte, error) { return stream.FrameJSON(nil, array, true) }
+
+// withoutOffsets removes headers.offset from stored State messages.
+func withoutOffsets(messages []byte) (rest []byte) {
+	for len(messages) > 0 {
+		var m []byte
+		m, messages = stream.CutMessage(messages)
+		rest, _ = message.AppendWithoutOffset(rest, m)
+		rest = append(rest, ",\n"...)
+	}
+	return rest
+}

@@ -1,0 +1,60 @@
+package streamcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"ursula/core/httpapi"
+	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/httpapitest"
+	"ursula/core/store/folded"
+	"ursula/core/store/namespace"
+	"ursula/core/stream"
+)
+
+// sameSettings are those of every bucket.
+type sameSettings namespace.Settings
+
+func (s sameSettings) Of(string) namespace.Settings { return namespace.Settings(s) }
+
+func (s sameSettings) Find(context.Context, stream.Name) (namespace.Settings, error) {
+	return namespace.Settings(s), nil
+}
+
+func newConfigured(t *testing.T, settings sameSettings) *trimming {
+	store := httpapitest.New()
+	server := httptest.NewServer(httpapi.New(httpapi.Options{
+		Access: access.AllowAll{}, Writer: store, Reader: folded.Reader{Reader: store}, Tails: store, Records: store, Buckets: store.Buckets(),
+		Settings: settings,
+	}))
+	t.Cleanup(server.Close)
+	return &trimming{t, store, server.URL}
+}
+
+func rows(keys ...int) (lines string) {
+	for _, key := range keys {
+		lines += fmt.Sprintf(`{"type":"t","key":"%d","headers":{"operation":"insert"}}`+"\n", key)
+	}
+	return lines
+}
+
+func TestAProducerResumesInABucketWithMessageOffsets(t *testing.T) {
+	s := newConfigured(t, sameSettings{MessageOffsets: true})
+	s.do("", "create", "a", "--content-type", typeJSON)
+	for _, c := range []struct {
+		input string
+		fits  bool
+	}{{rows(1, 2), true}, {rows(1, 2, 3, 4), true}, {rows(1, 2, 3), true}, {rows(1, 2, 3, 5, 6), false}, {rows(1, 7), false}} {
+		stderr, err := shell(t.Context(), strings.NewReader(c.input), io.Discard, "append", "a", "--lines", "--producer", "p", "--server", s.url)
+		if (err == nil) != c.fits || strings.Contains(stderr, "could not be compared") {
+			t.Errorf("%s: %v, said %q", c.input, err, stderr)
+		}
+	}
+	if got := string(withoutOffsets([]byte(do(t, "", "read", "a", "--server", s.url)))); got != strings.ReplaceAll(rows(1, 2, 3, 4), "\n", ",\n") {
+		t.Errorf("the stream has %s", got)
+	}
+}
