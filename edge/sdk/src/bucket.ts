@@ -7,7 +7,7 @@ import { listRequest, listUpdate, type Update } from "./live.js";
 import { json } from "./media.js";
 import { bodyIs, statusIs } from "./proofs.js";
 import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
-import { bucketUrls, builtIn, escapeName, isRoute, withQuery } from "./urls.js";
+import { BucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
 
 export interface ListedStream {
   name: string;
@@ -79,14 +79,14 @@ const listQuery = (prefix: string, { attrs }: ListOptions): Record<string, strin
 /** The streams of one bucket on a server. */
 export class Bucket {
   readonly name: string;
-  readonly #urls: { root: string; listing: string };
+  readonly #urls: BucketUrls;
   readonly #client: Client;
   readonly #connection: Connection;
 
   /** `server` is a URL such as `https://streams.example.com`. The default bucket is the one below `/v1/stream/`. */
   constructor(server: string, options: ConnectionOptions & { bucket?: string } = {}) {
     this.name = options.bucket ?? builtIn;
-    this.#urls = bucketUrls(server, this.name);
+    this.#urls = new BucketUrls(server, this.name);
     this.#client = new Client(options, this.#urls);
     this.#connection = this.#client.connection;
   }
@@ -97,7 +97,7 @@ export class Bucket {
     const fields = Object.entries(settings).map(([name, value]) => [name.replace(/[A-Z]/g, (c) => `_${c.toLowerCase()}`), value] as const);
     try {
       const body = JSON.stringify(Object.fromEntries(fields));
-      await this.#connection.request(this.#urls.root.slice(0, -1), { method: "PUT", headers: asJson, body, signal, proof: statusIs(201) });
+      await this.#connection.request(this.#urls.bucket, { method: "PUT", headers: asJson, body, signal, proof: statusIs(201) });
       return true;
     } catch (error) {
       if (hasCode(error, "bucket-exists")) return false;
@@ -107,8 +107,7 @@ export class Bucket {
 
   /** Returns one of the streams. It shares the bucket's credential, and its provider shares one live request with the others. */
   stream<T = unknown>(name: string): Stream<T> {
-    if (this.name !== builtIn && isRoute(name)) throw new TypeError(`no stream of a bucket can have the name ${JSON.stringify(name)}, which is a route`);
-    return new Stream(this.#urls.root + escapeName(name), this.#client);
+    return new Stream(this.#urls.stream(name), this.#client);
   }
 
   /** Lists the streams whose names begin with a prefix, in order. */
@@ -129,7 +128,7 @@ export class Bucket {
     const offsets = new Map<string, string>(from instanceof Map ? from : Object.entries(from));
     const types = new Map<string, string>();
     if (offsets.size === 0) return;
-    for await (const event of this.#connection.events(() => listRequest(this.#urls.listing, offsets), cancel)) {
+    for await (const event of this.#connection.events(() => listRequest(this.#urls.listing, Array.from(offsets, ([name, offset]) => ({ name, offset }))), cancel)) {
       if (event.event !== "data" && event.event !== "error") continue;
       const update = listUpdate<T>(event);
       if (update.type === "error" || update.closed) offsets.delete(update.name);
@@ -171,7 +170,7 @@ export class Bucket {
   async transact(key: string, operations: readonly Operation[], { signal }: Cancel = {}): Promise<Appended[]> {
     if (this.name === builtIn) throw new TypeError("the built-in bucket has no affinity keys");
     if (operations.some((o) => !Number.isSafeInteger(o.recordMatch ?? 0))) throw new TypeError("recordMatch is an integer");
-    const base = `${this.#urls.root}${escapeName(key)}/`;
+    const base = `${this.#urls.bucket}/${escapeName(key)}/`;
     const payloads = operations.map((o) => toBase64(toBytes(o.data)));
     const request = (lent: Producer[]): RequestInit => ({
       method: "POST", headers: asJson,

@@ -2,6 +2,7 @@ import { Appender, type Attempt, setProducer, writeWithOwnProducers } from "./ap
 import { Connection, type ConnectionOptions } from "./connection.js";
 import { Follower } from "./follower.js";
 import { isAppended } from "./proofs.js";
+import type { BucketUrls } from "./urls.js";
 
 /** What the streams of a `Bucket` share. A `Stream` that is opened by its URL has a client of its own. */
 export class Client {
@@ -10,9 +11,9 @@ export class Client {
   readonly follower: Follower;
 
   /** `bucket` has the URLs of the bucket, if it is known. */
-  constructor(options: ConnectionOptions, bucket?: { root: string; listing: string }) {
+  constructor(options: ConnectionOptions, readonly bucket?: BucketUrls) {
     this.connection = new Connection(options);
-    this.follower = new Follower(this.connection, bucket);
+    this.follower = new Follower(this.connection, bucket !== undefined);
   }
 
   /** Sends an append or a close, and returns its acknowledgement. Unless the request names a producer, it gets one if it has data. */

@@ -1,14 +1,19 @@
-import { type Connection, header } from "./connection.js";
+import type { Connection } from "./connection.js";
 import { asError, hasStatus } from "./errors.js";
-import { type Batch, listRequest, listUpdate, streamBatches } from "./live.js";
+import { type Batch, listRequest, listUpdate, readBatch, streamBatches } from "./live.js";
 import { pollMs, takeSlot } from "./slots.js";
-import { withQuery } from "./urls.js";
+import { type Place, withQuery } from "./urls.js";
 import { Condition, Scope, sleep } from "./wait.js";
 
-interface Reader {
-  url: string;
+/** A stream to follow. It is JSON or binary, because SSE changes the bytes of a text. */
+export interface Followed {
+  place: Place;
+  contentType: string;
   offset: string;
   receive: (batch: Batch) => void;
+}
+
+interface Reader extends Followed {
   /** Ends the read, at the end of a closed stream if there is no error. */
   end: (error?: unknown) => void;
 }
@@ -22,8 +27,10 @@ const gatherMs = 20;
 /** Streams that are polled one by one get at most 20 requests a second. */
 const pollMsPerReader = 50;
 
+const nameOf = ({ place }: Reader): string => decodeURIComponent(place.list?.name ?? "");
+
 /**
- * Follows JSON streams on as few connections as it can: those of a bucket on one list request. Regular ends of a response
+ * Follows streams on as few connections as it can: those of a bucket on one list request. Regular ends of a response
  * are hidden. After a failure it does not retry, so that its callers know that they are offline.
  */
 export class Follower {
@@ -31,20 +38,22 @@ export class Follower {
   readonly #responses = new Map<Map<string, Reader>, Scope>();
   readonly #poll = new Condition();
 
+  /** With `oneBucket`, all streams can share a list. */
   constructor(
     private readonly connection: Connection,
-    private readonly bucket: { root: string; listing: string } | undefined,
+    private readonly oneBucket: boolean,
   ) {}
 
   /** Passes on batches, also empty ones. It resolves at the end of a closed stream, and rejects at a failure or when the signal aborts. */
-  follow(url: string, offset: string, receive: (batch: Batch) => void, signal: AbortSignal): Promise<void> {
+  follow(followed: Followed, signal: AbortSignal): Promise<void> {
+    const { url } = followed.place;
     return new Promise((resolve, reject) => {
       signal.throwIfAborted();
-      const joined = this.bucket && [...this.#groups].find((group) => !group.has(url) && group.size < maxList);
+      const joined = this.oneBucket ? [...this.#groups].find((group) => !group.has(url) && group.size < maxList) : undefined;
       const group = joined ?? new Map<string, Reader>();
       const abort = (): void => { reader.end(signal.reason); };
       const reader: Reader = {
-        url, offset, receive,
+        ...followed,
         end: (error) => {
           if (group.get(url) !== reader) return;
           group.delete(url);
@@ -73,10 +82,9 @@ export class Follower {
       const [scope, readers] = [new Scope(), [...group.values()]];
       this.#responses.set(group, scope);
       try {
-        release ??= await takeSlot(first.url);
-        if (readers.length > 1 && this.bucket) await this.#readList(group, readers, this.bucket, release !== undefined, scope.signal);
-        else if (release) await this.#readStream(group, first, scope.signal);
-        else await this.#readByPolls(group, readers, scope.signal);
+        release ??= await takeSlot(first.place.url);
+        const live = release !== undefined;
+        await this.#readAlone(group, readers, first, live, scope.signal);
       } catch (error) {
         if (!scope.signal.aborted) for (const reader of readers) reader.end(error);
       }
@@ -88,23 +96,37 @@ export class Follower {
     release?.();
   }
 
+  async #readAlone(group: Map<string, Reader>, readers: Reader[], first: Reader, live: boolean, signal: AbortSignal): Promise<void> {
+    const { list } = first.place;
+    if (readers.length === 1 || !list) return live ? this.#readStream(group, first, signal) : this.#readByPolls(group, readers, signal);
+    const failure = await this.#readList(group, readers, list.url, live, signal);
+    if (!failure) return;
+    if (!hasStatus(failure, 400, 403, 404, 405, 413)) throw failure;
+    // The refusal is about the list, not its streams. It may come from a proxy, so the next response tries a list again.
+    await this.#readByPolls(group, readers, signal);
+  }
+
   async #readStream(group: Map<string, Reader>, reader: Reader, signal: AbortSignal): Promise<void> {
     let silent = true;
-    for await (const batch of streamBatches(this.connection.response(withQuery(reader.url, { offset: reader.offset, live: "sse" }), { signal }), true)) {
+    for await (const batch of streamBatches(this.connection.response(withQuery(reader.place.url, { offset: reader.offset, live: "sse" }), { signal }), reader.contentType)) {
       silent = false;
       deliver(group, reader, batch);
     }
     if (silent) throw new Error("a live read has ended without an event");
   }
 
-  /** Unless it is `live`, it is a poll: it disconnects when all streams are up to date. */
-  async #readList(group: Map<string, Reader>, readers: Reader[], bucket: { root: string; listing: string }, live: boolean, signal: AbortSignal): Promise<void> {
-    const named = new Map(readers.map((reader) => [decodeURIComponent(reader.url.slice(bucket.root.length)), reader]));
-    const [url, init] = listRequest(bucket.listing, Array.from(named, ([name, { offset }]) => [name, offset] as const));
+  /**
+   * Unless it is `live`, it is a poll: it disconnects when all streams are up to date.
+   * If the request fails before its response begins, it returns the error.
+   */
+  async #readList(group: Map<string, Reader>, readers: Reader[], listing: string, live: boolean, signal: AbortSignal): Promise<Error | undefined> {
+    const named = new Map(readers.map((reader) => [nameOf(reader), reader]));
+    const [url, init] = listRequest(listing, Array.from(named, ([name, { offset }]) => ({ name, offset })));
     const [behind, due] = [new Set(readers), live ? undefined : this.#poll.wait(signal, pollMs)];
-    let silent = true;
+    let [opened, silent] = [false, true];
     try {
       for await (const event of this.connection.response(url, { ...init, signal })) {
+        opened = true;
         if (!["data", "error", "delayed"].includes(event.event ?? "")) continue;
         silent = false;
         const update = listUpdate(event);
@@ -116,22 +138,21 @@ export class Follower {
         if (!live && behind.size === 0) break;
       }
     } catch (error) {
-      if (!hasStatus(error, 400, 403, 404, 405, 413)) throw error;
-      // The refusal is about the list, not its streams. It may come from a proxy, so the next response tries a list again.
-      return this.#readByPolls(group, readers, signal);
+      if (opened || signal.aborted) throw error;
+      return asError(error);
     }
     if (silent) throw new Error("a live read has ended without an event");
     await due;
+    return undefined;
   }
 
   async #readByPolls(group: Map<string, Reader>, readers: Reader[], signal: AbortSignal): Promise<void> {
     const due = this.#poll.wait(signal, Math.max(pollMs, pollMsPerReader * readers.length));
     const current = await Promise.all(readers.map(async (reader) => {
       try {
-        const response = await this.connection.once(withQuery(reader.url, { offset: reader.offset }), { signal });
-        const [offset, upToDate, closed] = [header(response, "Stream-Next-Offset"), response.headers.has("Stream-Up-To-Date"), response.headers.has("Stream-Closed")];
-        deliver(group, reader, { messages: (await response.json()) as unknown[], bytes: new Uint8Array(), offset, upToDate, closed });
-        return upToDate;
+        const batch = await readBatch(await this.connection.once(withQuery(reader.place.url, { offset: reader.offset }), { signal }));
+        deliver(group, reader, batch);
+        return batch.upToDate;
       } catch (error) {
         if (!signal.aborted) reader.end(error);
         return true;
@@ -142,7 +163,7 @@ export class Follower {
 }
 
 function deliver(group: Map<string, Reader>, reader: Reader, batch: Batch): void {
-  if (group.get(reader.url) !== reader) return;
+  if (group.get(reader.place.url) !== reader) return;
   reader.offset = batch.offset;
   try {
     reader.receive(batch);

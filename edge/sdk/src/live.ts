@@ -1,8 +1,9 @@
 // The two event formats of live reads: that of one stream, and that of a list.
 import type { EventSourceMessage } from "eventsource-parser";
 import { concat, encodeText, fromBase64 } from "./bytes.js";
+import { header } from "./connection.js";
 import { UrsulaError } from "./errors.js";
-import { json } from "./media.js";
+import { isJson, json } from "./media.js";
 import { withQuery } from "./urls.js";
 
 /** What follows an offset: `messages` in a JSON stream, `bytes` in any other. Both may be empty. */
@@ -20,8 +21,17 @@ export type Update<T = unknown> =
   | ({ type: "batch"; name: string; contentType: string } & Batch<T>)
   | { type: "error"; name: string; error: UrsulaError; /** Where the stream can be read after a 410. */ offset?: string };
 
+/** Returns the batch of a read that is not live. */
+export async function readBatch(response: Response): Promise<Batch> {
+  const { headers } = response;
+  const position = { offset: header(response, "Stream-Next-Offset"), upToDate: headers.has("Stream-Up-To-Date"), closed: headers.has("Stream-Closed") };
+  if (isJson(header(response, "Content-Type"))) return { messages: (await response.json()) as unknown[], bytes: new Uint8Array(), ...position };
+  return { messages: [], bytes: new Uint8Array(await response.arrayBuffer()), ...position };
+}
+
 /** Yields a batch for each control event. Data counts only then, so a connection that breaks between the two loses nothing. */
-export async function* streamBatches<T>(events: AsyncIterable<EventSourceMessage>, isJson: boolean): AsyncGenerator<Batch<T>> {
+export async function* streamBatches<T>(events: AsyncIterable<EventSourceMessage>, contentType: string): AsyncGenerator<Batch<T>> {
+  const hasMessages = isJson(contentType);
   let held: string[] = [];
   for await (const { event, data } of events) {
     if (event === "open") held = [];
@@ -30,15 +40,15 @@ export async function* streamBatches<T>(events: AsyncIterable<EventSourceMessage
     const control = JSON.parse(data) as { streamNextOffset: string; upToDate?: true; streamClosed?: true };
     const texts = held.splice(0);
     yield {
-      messages: isJson ? texts.flatMap((text) => JSON.parse(text) as T[]) : [], bytes: concat(isJson ? [] : texts.map(fromBase64)),
+      messages: hasMessages ? texts.flatMap((text) => JSON.parse(text) as T[]) : [], bytes: concat(hasMessages ? [] : texts.map(fromBase64)),
       offset: control.streamNextOffset, upToDate: control.upToDate ?? false, closed: control.streamClosed ?? false,
     };
   }
 }
 
-/** Returns the request that follows streams, by name, from their offsets. */
-export function listRequest(listing: string, offsets: Iterable<readonly [string, string]>): [URL, RequestInit] {
-  const streams = Array.from(offsets, ([name, offset]) => ({ stream_id: name, offset }));
+/** Returns the request that follows streams from their offsets. */
+export function listRequest(listing: string, entries: readonly { name: string; offset: string }[]): [URL, RequestInit] {
+  const streams = entries.map(({ name, offset }) => ({ stream_id: name, offset }));
   return [withQuery(listing, { live: "sse" }), { method: "POST", headers: { "Content-Type": json }, body: JSON.stringify({ streams }) }];
 }
 

@@ -1,5 +1,5 @@
 import { encodeText, toBase64Url } from "./bytes.js";
-import { bucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
+import { BucketUrls, builtIn, withQuery } from "./urls.js";
 
 /** What a signed URL grants: one stream, or all whose names begin with a prefix. */
 export type Permission = ({ name: string; prefix?: never } | { prefix: string; name?: never }) & {
@@ -27,8 +27,8 @@ export async function signToken(secret: string, permission: Permission): Promise
 
 /** Returns a signed URL on a server: that of the stream, or for a prefix one that an `EventSource` can follow. */
 export async function signUrl(server: string, secret: string, permission: Permission): Promise<string> {
-  const { root, listing } = bucketUrls(server, permission.bucket ?? builtIn);
+  const urls = new BucketUrls(server, permission.bucket ?? builtIn);
   const token = await signToken(secret, permission);
   const { name, prefix } = permission;
-  return (prefix === undefined ? withQuery(root + escapeName(name), { token }) : withQuery(listing, { live: "sse", prefix, token })).href;
+  return (prefix === undefined ? withQuery(urls.stream(name), { token }) : withQuery(urls.listing, { live: "sse", prefix, token })).href;
 }

@@ -6,10 +6,10 @@ import { type Cancel, type Connection, type ConnectionOptions, header } from "./
 import { hasStatus } from "./errors.js";
 import { Handle, type HandleOptions } from "./handle.js";
 import { type Batch, streamBatches } from "./live.js";
-import { isJson, json } from "./media.js";
+import { binary, isJson, json } from "./media.js";
 import { parseMultipart } from "./multipart.js";
 import { isCreated, statusIs } from "./proofs.js";
-import { extensionUrl, withQuery } from "./urls.js";
+import { extensionUrl, locate, type Place, withQuery } from "./urls.js";
 
 /** An application's state after all messages before an offset. */
 export interface Snapshot {
@@ -99,6 +99,8 @@ export class Stream<T = unknown> {
   readonly url: string;
   /** @internal */
   readonly client: Client;
+  /** @internal */
+  readonly place: Place;
   #connection: Connection;
 
   /** `url` may be a signed URL. */
@@ -111,6 +113,7 @@ export class Stream<T = unknown> {
     parsed.searchParams.delete("token");
     this.url = parsed.href;
     this.client = options instanceof Client ? options : new Client({ ...options, token: token ?? options.token });
+    this.place = locate(parsed, this.client.bucket);
     this.#connection = this.client.connection;
   }
 
@@ -139,14 +142,14 @@ export class Stream<T = unknown> {
   }
 
   async attrs({ signal }: Cancel = {}): Promise<Attrs> {
-    return (await this.#connection.request(extensionUrl(this.url, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
+    return (await this.#connection.request(extensionUrl(this.place, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
   }
 
   /** Replaces all attributes. It takes the `create` permission. */
   async setAttrs(attrs: Attrs, { signal }: Cancel = {}): Promise<void> {
     const unknown = Object.keys(attrs).find((key) => key !== "title" && key !== "metadata");
     if (unknown !== undefined) throw new TypeError(`attributes have a title and metadata; put ${JSON.stringify(unknown)} in the metadata`);
-    await this.#connection.request(extensionUrl(this.url, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
+    await this.#connection.request(extensionUrl(this.place, "attrs"), { method: "PUT", headers: { "Content-Type": json }, body: JSON.stringify(attrs), signal, proof: statusIs(204) });
   }
 
   /** Returns the last `count` messages of a JSON stream, or all that it has. Follow it from the batch's `offset`. */
@@ -202,7 +205,7 @@ export class Stream<T = unknown> {
 
   /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
   async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string }> {
-    const response = await this.#connection.request(extensionUrl(this.url, "bootstrap"), { signal });
+    const response = await this.#connection.request(extensionUrl(this.place, "bootstrap"), { signal });
     const [first, ...rest] = parseMultipart(header(response, "Content-Type"), new Uint8Array(await response.arrayBuffer()));
     const at = header(response, "Stream-Snapshot-Offset");
     const hasMessages = isJson(rest[0]?.contentType ?? "");
@@ -260,7 +263,7 @@ export class Stream<T = unknown> {
   async *#tail(from: string, contentType: string, signal?: AbortSignal): AsyncGenerator<Batch<T>> {
     let offset = from;
     const events = this.#connection.events(() => [withQuery(this.url, { offset, live: "sse" }), {}], { signal });
-    for await (const batch of streamBatches<T>(events, isJson(contentType))) {
+    for await (const batch of streamBatches<T>(events, contentType)) {
       offset = batch.offset;
       if (batch.messages.length > 0 || batch.bytes.length > 0 || batch.closed) yield batch;
       if (batch.closed) return;
@@ -272,14 +275,14 @@ export class Stream<T = unknown> {
    * must have that digest. If another client was first, the error has status 409.
    */
   async publishSnapshot(offset: string, data: string | Uint8Array, options: { contentType?: string; replaces?: string } & Cancel = {}): Promise<string> {
-    const headers = new Headers({ "Content-Type": options.contentType ?? "application/octet-stream" });
+    const headers = new Headers({ "Content-Type": options.contentType ?? binary });
     if (options.replaces !== undefined) headers.set("Stream-Snapshot-Match", options.replaces);
     const init = { method: "PUT", headers, body: toBytes(data), signal: options.signal, proof: statusIs(204) };
-    return header(await this.#connection.request(extensionUrl(this.url, "snapshot", offset), init), "Stream-Snapshot-Digest");
+    return header(await this.#connection.request(extensionUrl(this.place, "snapshot", offset), init), "Stream-Snapshot-Digest");
   }
 
   /** Deletes the data before an offset, which must not be after the snapshot. */
   async trim(offset: string, { signal }: Cancel = {}): Promise<void> {
-    await this.#connection.request(extensionUrl(this.url, "retention", offset), { method: "PUT", signal, proof: statusIs(204) });
+    await this.#connection.request(extensionUrl(this.place, "retention", offset), { method: "PUT", signal, proof: statusIs(204) });
   }
 }

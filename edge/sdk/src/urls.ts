@@ -1,7 +1,13 @@
+import { encodeText } from "./bytes.js";
+
 /** The bucket that every server has. */
 export const builtIn = "v1";
 
-const builtInRoot = "/v1/stream/";
+/** A root of the protocol: that of the built-in bucket, its alias, or that of any bucket. */
+const root = /\/v1\/(?:streams?|buckets\/[a-z0-9_-]+\/stream)\//;
+
+/** The most bytes of a bucket's name, a slash and a stream's name in a short URL. */
+const maxShortBytes = 122;
 
 /** Percent-encodes a stream's name. URLs resolve dot segments, which would lead to another stream, so they are refused. */
 export function escapeName(name: string): string {
@@ -10,16 +16,57 @@ export function escapeName(name: string): string {
   return segments.map(encodeURIComponent).join("/");
 }
 
-/** Reports whether a name below a bucket's URL is that of its listing, or of an extension of another stream. */
-export const isRoute = (name: string): boolean => /^streams$|\/(attrs|snapshot|retention|bootstrap|append-batch|\$transaction)$/.test(name);
+/** Reports whether a name in a bucket's short URLs is that of its listing, or of an extension of another stream. */
+const isRoute = (name: string): boolean => /^streams$|^[^/]+\/(attrs|snapshot|retention|bootstrap|append-batch|\$transaction)$/.test(name);
 
-/** Returns the URL below which the streams of a bucket are, and that of their listing. */
-export function bucketUrls(server: string, bucket: string): { root: string; listing: string } {
-  if (/[?#]/.test(server)) throw new TypeError("the URL of a server has no query or fragment");
-  const base = server.replace(/\/$/, "");
-  if (bucket === builtIn) return { root: base + builtInRoot, listing: `${base}${builtInRoot}__ds/streams` };
-  if (!/^[a-z0-9_-]+$/.test(bucket)) throw new TypeError(`no bucket can have the name ${JSON.stringify(bucket)}`);
-  return { root: `${base}/${bucket}/`, listing: `${base}/${bucket}/streams` };
+const hasShortUrl = (bucket: string, name: string): boolean => name.split("/").length <= 2 && !name.includes("..") && encodeText(`${bucket}/${name}`).length <= maxShortBytes;
+
+/** The URLs of one bucket on a server. */
+export class BucketUrls {
+  /** Without a final slash. */
+  readonly server: string;
+  readonly bucket: string;
+  readonly listing: string;
+
+  constructor(server: string, private readonly name: string) {
+    if (/[?#]/.test(server)) throw new TypeError("the URL of a server has no query or fragment");
+    if (!/^[a-z0-9_-]+$/.test(name)) throw new TypeError(`no bucket can have the name ${JSON.stringify(name)}`);
+    this.server = server.replace(/\/$/, "");
+    this.bucket = `${this.server}/${name}`;
+    this.listing = name === builtIn ? `${this.bucket}/stream/__ds/streams` : `${this.bucket}/streams`;
+  }
+
+  /** Returns the short URL if the stream has one, because earlier releases know no other. */
+  stream(name: string): string {
+    const path = escapeName(name);
+    if (this.name === builtIn) return `${this.bucket}/stream/${path}`;
+    const short = hasShortUrl(this.name, name);
+    if (isRoute(name) || (!short && name.startsWith("__ds/"))) throw new TypeError(`no stream of a bucket can have the name ${JSON.stringify(name)}, which is a route`);
+    return short ? `${this.bucket}/${path}` : `${this.server}/v1/buckets/${this.name}/stream/${path}`;
+  }
+}
+
+/** What a stream's URL says about the routes around it. */
+export interface Place {
+  url: string;
+  /** The path of the root that the stream is below. A short URL has none. */
+  root?: string;
+  /** Where a list request can follow the stream, and its percent-encoded name there. */
+  list?: { url: string; name: string };
+}
+
+/** Without the `bucket`, a short URL is taken to begin with the bucket's name: nothing in it shows the path of a proxy. */
+export function locate(url: URL, bucket?: BucketUrls): Place {
+  const { href, origin, pathname } = url;
+  const start = bucket ? new URL(`${bucket.server}/`).pathname.length - 1 : 0;
+  const found = root.exec(pathname.slice(start));
+  if (found) {
+    const end = start + found.index + found[0].length;
+    const path = pathname.slice(0, end);
+    return { url: href, root: path, list: { url: bucket?.listing ?? `${origin}${path}__ds/streams`, name: pathname.slice(end) } };
+  }
+  const [, first = "", ...name] = pathname.slice(start).split("/");
+  return { url: href, list: name.length === 1 || name.length === 2 ? { url: bucket?.listing ?? `${origin}/${first}/streams`, name: name.join("/") } : undefined };
 }
 
 export function withQuery(url: string, query: Record<string, string>): URL {
@@ -29,13 +76,13 @@ export function withQuery(url: string, query: Record<string, string>): URL {
 }
 
 /** Returns the URL of one of a stream's extensions. */
-export function extensionUrl(stream: string, extension: string, offset?: string): URL {
-  const url = new URL(stream);
-  if (!url.pathname.includes(builtInRoot)) {
+export function extensionUrl(stream: Place, extension: string, offset?: string): URL {
+  const url = new URL(stream.url);
+  if (stream.root === undefined) {
     url.pathname += offset === undefined ? `/${extension}` : `/${extension}/${encodeURIComponent(offset)}`;
     return url;
   }
-  url.pathname = url.pathname.replace(builtInRoot, `${builtInRoot}__ds/${extension}/`);
+  url.pathname = `${stream.root}__ds/${extension}/${url.pathname.slice(stream.root.length)}`;
   if (offset !== undefined) url.searchParams.set("offset", offset);
   return url;
 }

@@ -144,7 +144,7 @@ export class Session {
     const { mirror } = ledger;
     if (!mirror) throw new Reconnect();
     [ledger.following, this.upToDate] = [true, false];
-    const read = this.#stream.client.follower.follow(this.#stream.url, mirror.offset, (batch) => { this.#receive(mirror, batch); }, signal).catch((error: unknown) => {
+    const read = this.#stream.client.follower.follow({ place: this.#stream.place, contentType: head.contentType, offset: mirror.offset, receive: (batch) => { this.#receive(mirror, batch); } }, signal).catch((error: unknown) => {
       if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
       mirror.stale = true; // the stream was trimmed, restored or replaced
       throw new Reconnect();

@@ -50,7 +50,7 @@ export class Snapshots {
       return false;
     }
     if (snapshotOffset === undefined || digest === undefined || digest === mirror.snapshot.digest) return true;
-    const url = extensionUrl(this.stream.url, "snapshot", snapshotOffset);
+    const url = extensionUrl(this.stream.place, "snapshot", snapshotOffset);
     const response = await this.stream.client.connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
       if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
     });
