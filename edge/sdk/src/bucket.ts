@@ -38,6 +38,8 @@ export interface BucketSettings {
   maxStreams?: number;
   maxBytes?: number;
   publicRead?: boolean;
+  messageOffsets?: boolean;
+  compactState?: boolean;
 }
 
 /** An event of `watch`. After `current`, all streams that existed when the client connected have been reported. */

@@ -5,7 +5,7 @@ import { Client } from "./client.js";
 import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
 import { hasStatus } from "./errors.js";
 import { Handle, type HandleOptions } from "./handle.js";
-import { type Batch, streamBatches } from "./live.js";
+import { type Batch, readBatch, streamBatches } from "./live.js";
 import { binary, isJson, json } from "./media.js";
 import { parseMultipart } from "./multipart.js";
 import { isCreated, statusIs } from "./proofs.js";
@@ -23,7 +23,7 @@ export interface Snapshot {
 export interface DocumentEvent<T = unknown> extends Batch<T> {
   reset: boolean;
   snapshot?: Snapshot;
-  /** With `reset`: retention has deleted the first messages, and no snapshot replaces them. */
+  /** With `reset`: retention has deleted the first messages, and neither a snapshot nor a fold replaces them. */
   truncated?: boolean;
 }
 
@@ -58,6 +58,8 @@ export interface Head extends Origin {
   snapshotDigest?: string;
   /** The earliest offset that the stream retains. */
   retainedOffset?: string;
+  /** Where the fold of a State stream ends. */
+  compactedOffset?: string;
 }
 
 export interface AppendOptions {
@@ -176,6 +178,7 @@ export class Stream<T = unknown> {
       snapshotOffset: response.headers.get("Stream-Snapshot-Offset") ?? undefined,
       snapshotDigest: response.headers.get("Stream-Snapshot-Digest") ?? undefined,
       retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
+      compactedOffset: response.headers.get("Stream-Compacted-Offset") ?? undefined,
       ...originOf(response),
     };
   }
@@ -226,13 +229,14 @@ export class Stream<T = unknown> {
 
   /**
    * Opens a document by its bootstrap and follows it, across lost connections, until it is closed or the signal aborts. If
-   * the server no longer has the reader's offset, it starts again with another `reset`.
+   * the server no longer has the reader's offset, it starts again with another `reset`. A trimmed State stream begins with its fold.
    */
   async *open({ signal }: Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
     for (;;) {
       let following = false;
       try {
-        const start = await this.bootstrap({ signal });
+        let start = await this.bootstrap({ signal });
+        if (start.truncated) start = { ...start, ...(await this.#fold(signal)) };
         yield { ...start, reset: true };
         if (start.closed) return;
         const { contentType } = await this.head({ signal });
@@ -245,6 +249,13 @@ export class Stream<T = unknown> {
         if (!following || !hasStatus(error, 410)) throw error;
       }
     }
+  }
+
+  /** Returns the first batch of a stream that has a fold. A bootstrap has only the written messages, and so lacks the rows before a trim. */
+  async #fold(signal?: AbortSignal): Promise<(Batch<T> & { truncated: false }) | undefined> {
+    if ((await this.head({ signal })).compactedOffset === undefined) return undefined;
+    const response = await this.#connection.request(withQuery(this.url, { offset: "-1" }), { signal });
+    return { ...((await readBatch(response)) as Batch<T>), truncated: false };
   }
 
   /** Follows a text stream by long-polls, because SSE would change its line ends and encoding. */
