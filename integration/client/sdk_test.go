@@ -28,7 +28,7 @@ import (
 func TestSDK(t *testing.T) {
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")
-	more := []string{"URSULA_TEST_SDK=" + harness.Path(t, "edge", "sdk"), chromiumVar + "=" + chromium(t), modelSeeds("1-2", "1-12")}
+	more := []string{chromiumVar + "=" + chromium(t), modelSeeds("1-2", "1-12")}
 	files, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
 	var onCluster, onOneNode []string
 	for _, file := range files {
@@ -169,7 +169,7 @@ func runSuite(t *testing.T, project string, env []string, file string) {
 		skipped = `\d+`
 	}
 	start := time.Now()
-	report := runIn(t, project, env, "node", "--test-reporter=tap", file)
+	report := runIn(t, project, append([]string{"URSULA_TEST_SDK=" + harness.Path(t, "edge", "sdk")}, env...), "node", "--test-reporter=tap", file)
 	summary := regexp.MustCompile(`\n# pass ([1-9]\d*)\n# fail 0\n# cancelled 0\n# skipped (` + skipped + `)\n# todo 0\n`).FindStringSubmatch(report)
 	if summary == nil {
 		t.Fatalf("want all tests of %s to pass:\n%s", file, report)

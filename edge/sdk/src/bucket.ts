@@ -40,6 +40,7 @@ export interface BucketSettings {
   publicRead?: boolean;
   messageOffsets?: boolean;
   compactState?: boolean;
+  yjs?: boolean;
 }
 
 /** An event of `watch`. After `current`, all streams that existed when the client connected have been reported. */

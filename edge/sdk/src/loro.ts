@@ -1,5 +1,6 @@
 import type { ImportStatus, LoroDoc, PeerID, VersionVector } from "loro-crdt";
 import type { Contents, Local, Replica } from "./provider/crdt.js";
+import { jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { hull, Ranges } from "./provider/ranges.js";
@@ -16,6 +17,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Prov
   let applying = false;
   const local: Local = {
     doc,
+    formats: [jsonFormat],
     apply(updates) {
       applying = true;
       try {

@@ -1,5 +1,6 @@
 import * as Y from "yjs";
 import type { Local, Replica } from "./provider/crdt.js";
+import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
@@ -16,6 +17,7 @@ export function connectYjs(doc: Y.Doc, stream: Stream | string, options: Provide
   const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
   const local: Local = {
     doc,
+    formats: [jsonFormat, framedFormat],
     apply(updates) {
       Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
     },

@@ -1,10 +1,11 @@
 // What the tests of providers share.
+import { createRequire } from "node:module";
 import { Stream } from "@ursula/sdk";
 import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
-import { backoff, token } from "./setup.js";
+import { backoff, token, until } from "./setup.js";
 
 export const kinds = {
   yjs: {
@@ -16,6 +17,21 @@ export const kinds = {
     type: (doc, text) => (doc.getText("t").push(text), doc.commit()), encode: (doc) => doc.export({ mode: "snapshot" }),
   },
 };
+
+// Loads a package from the checkout. The project has only what the SDK depends on.
+export const tool = (name) => createRequire(`${process.env.URSULA_TEST_SDK}/`)(name);
+
+// Opens a document with the protocol's official provider, which has its own copy of Yjs.
+export async function openOfficial(t, { url }, state) {
+  const doc = new (tool("yjs").Doc)();
+  const awareness = state && new (tool("y-protocols/awareness").Awareness)(doc);
+  awareness?.setLocalState(state);
+  const [baseUrl, docId] = url.split("/docs/");
+  const provider = new (tool("@durable-streams/y-durable-streams").YjsProvider)({ doc, baseUrl, docId, awareness, headers: { Authorization: `Bearer ${token}` } });
+  t.after(async () => (await provider.disconnect(), provider.destroy(), doc.destroy()));
+  await until(() => provider.synced);
+  return { doc, provider, awareness };
+}
 
 export const read = (doc) => doc.getText("t").toString();
 export const base64 = (update) => JSON.stringify(Buffer.from(update).toString("base64"));

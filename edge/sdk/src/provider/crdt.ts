@@ -1,4 +1,5 @@
 // What the provider needs from a CRDT library. Applying an update twice, or before those that it depends on, does no harm.
+import type { Format } from "./format.js";
 import type { Ranges } from "./ranges.js";
 
 export interface Contents {
@@ -10,6 +11,8 @@ export interface Contents {
 /** The application's document. */
 export interface Local {
   readonly doc: object;
+  /** The formats in which a stream may have such a document. */
+  readonly formats: readonly Format[];
   apply(updates: readonly Uint8Array[]): void;
   /** Commits open edits, and returns all operations that the document has applied. */
   version(): Ranges;

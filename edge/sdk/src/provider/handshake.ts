@@ -1,10 +1,12 @@
 // The requests that come before a live read: find the stream, check that it is the document's, and download it if need be.
-import { header } from "../connection.js";
+import { concat } from "../bytes.js";
 import { hasStatus, isErrorPage } from "../errors.js";
-import { isJson, json } from "../media.js";
+import { readBatch } from "../live.js";
+import { json, mediaType } from "../media.js";
 import type { Head, Origin, Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import { type Faults, refusal } from "./faults.js";
+import type { Format } from "./format.js";
 import type { Ledger } from "./ledger.js";
 import { Mirror } from "./mirror.js";
 
@@ -17,23 +19,28 @@ export function checkIdentity(ledger: Ledger, { identity }: Origin): void {
 }
 
 /** Returns the stream's HEAD. It creates a missing stream first, if `mayCreate` says so. */
-export async function find(stream: Stream, mayCreate: () => Promise<boolean>, signal: AbortSignal): Promise<Head> {
-  const head = await stream.head({ signal }).catch(async (error: unknown) => {
+export function find(stream: Stream, mayCreate: () => Promise<boolean>, signal: AbortSignal): Promise<Head> {
+  return stream.head({ signal }).catch(async (error: unknown) => {
     if (!hasStatus(error, 404) || isErrorPage(error) || !(await mayCreate())) throw error;
     await stream.create({ contentType: json, signal }).catch((failed: unknown) => {
       if (!hasStatus(failed, 409)) throw failed;
     });
     return stream.head({ signal });
   });
-  if (!isJson(head.contentType)) throw refusal(409, "content-type-mismatch", `the stream of a document is application/json, not ${head.contentType}`);
-  return head;
+}
+
+/** Returns the format that a stream's content type stands for. */
+export function formatOf({ contentType }: Head, formats: readonly Format[]): Format {
+  const format = formats.find((known) => known.contentType === mediaType(contentType));
+  if (format) return format;
+  throw refusal(409, "content-type-mismatch", `the stream of a document is ${formats.map((known) => known.contentType).join(" or ")}, not ${contentType}`);
 }
 
 /** Reads the stream into a new mirror, and returns that with its updates. */
-export async function download(stream: Stream, ledger: Ledger, faults: Faults, signal: AbortSignal): Promise<[Mirror, Uint8Array[]]> {
+export async function download(stream: Stream, format: Format, ledger: Ledger, faults: Faults, signal: AbortSignal): Promise<[Mirror, Uint8Array[]]> {
   const start = await stream.bootstrap({ signal });
   checkIdentity(ledger, start);
-  const { snapshot, messages, offset, createdAt } = start;
+  const [{ snapshot, offset, createdAt }, messages] = [start, format.decode(start)];
   let mirror = new Mirror(ledger.local.replica(), offset, createdAt);
   if (start.truncated) mirror.snapshot.truncatedAt = start.retainedOffset;
   try {
@@ -43,7 +50,7 @@ export async function download(stream: Stream, ledger: Ledger, faults: Faults, s
     const history = await readAll(stream, offset, signal).catch((error: unknown) => (hasStatus(error, 410) ? undefined : Promise.reject(error as Error)));
     mirror = new Mirror(ledger.local.replica(), history?.offset ?? offset, createdAt);
     mirror.snapshot.digest = snapshot?.digest;
-    const updates = mirror.applyMessages(history?.messages ?? messages, () => undefined);
+    const updates = mirror.applyMessages(history ? format.decode(history) : messages, () => undefined);
     const recovered = updates.length > 0 || ledger.mirror?.received.empty === false;
     if (!recovered) throw refusal(409, "snapshot-unreadable", "the stream's snapshot is no document of this kind");
     faults.report(new Error("skipped the stream's snapshot, which is no document", { cause }));
@@ -53,14 +60,19 @@ export async function download(stream: Stream, ledger: Ledger, faults: Faults, s
   return [mirror, [...(snapshot ? [snapshot.data] : []), ...mirror.applyMessages(messages, faults.report)]];
 }
 
-/** Reads from the beginning to at least `until`, and checks that this is still the stream that had that offset. */
-async function readAll(stream: Stream, until: string, signal: AbortSignal): Promise<{ messages: unknown[]; offset: string }> {
+/**
+ * Reads from the beginning to at least `until`, and checks that this is still the stream that had that offset. In a bucket with the
+ * setting `yjs`, a trimmed stream begins with its snapshot, as one more frame.
+ */
+async function readAll(stream: Stream, until: string, signal: AbortSignal): Promise<{ messages: unknown[]; parts: Uint8Array[]; offset: string }> {
   const read = (offset: string, more = {}): Promise<Response> => stream.client.connection.once(withQuery(stream.url, { offset, ...more }), { signal, cache: "no-store" });
-  let [messages, offset]: [unknown[], string] = [[], "-1"];
+  const pages = [];
+  let offset = "-1";
   for (let upToDate = false; !upToDate; ) {
-    const response = await read(offset);
-    [messages, offset, upToDate] = [messages.concat(await response.json()), header(response, "Stream-Next-Offset"), response.headers.has("Stream-Up-To-Date")];
+    const page = await readBatch(await read(offset));
+    pages.push(page);
+    ({ offset, upToDate } = page);
   }
   await read(until, { max_bytes: "1" });
-  return { messages, offset };
+  return { messages: pages.flatMap((page) => page.messages), parts: [concat(pages.map((page) => page.bytes))], offset };
 }

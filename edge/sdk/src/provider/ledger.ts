@@ -85,6 +85,15 @@ export class Ledger {
     return version;
   }
 
+  isUpdate(bytes: Uint8Array): boolean {
+    try {
+      this.local.inspect(bytes);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
   /** Applies messages that follow the mirror's offset. */
   receive(mirror: Mirror, messages: readonly unknown[], offset: string): void {
     const updates = mirror.applyMessages(messages, this.faults.report);

@@ -61,9 +61,9 @@ export class Mirror implements Position {
     const [updates, causes]: [Uint8Array[], unknown[]] = [[], []];
     for (const message of messages) {
       try {
-        if (typeof message !== "string") throw new TypeError("it is no string");
+        if (typeof message !== "string" && !(message instanceof Uint8Array)) throw new TypeError("it is neither a string nor a frame");
         this.snapshot.bytes += message.length;
-        const update = fromBase64(message);
+        const update = typeof message === "string" ? fromBase64(message) : message;
         this.apply(update);
         updates.push(update);
       } catch (cause) {

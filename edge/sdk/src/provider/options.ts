@@ -38,7 +38,8 @@ export interface ProviderOptions {
   create?: boolean;
   /**
    * The number of updates after which a client that writes publishes a snapshot; `Infinity` is never. By default it does when the
-   * updates are as large as the last snapshot, and at least 16 KiB. The first snapshot is published at once.
+   * updates are as large as the last snapshot, and at least 16 KiB. The first snapshot is published at once. In a document of the
+   * official `YjsProvider`, a client that only reads publishes them too.
    */
   snapshotEvery?: number;
   /** Delete the updates before each snapshot. It takes the `delete` permission. */

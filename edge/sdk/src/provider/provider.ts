@@ -19,7 +19,7 @@ const eraseMs = 10_000;
 
 const destroyed = (): Error => new DOMException("the provider was destroyed", "AbortError");
 
-/** Keeps a CRDT document in a JSON stream, whose messages are updates in base64. edge/sdk/DESIGN.md has the invariants. */
+/** Keeps a CRDT document in a stream of updates. edge/sdk/DESIGN.md has the invariants. */
 export class Provider {
   readonly #options: ProviderOptions;
   readonly #faults: Faults;

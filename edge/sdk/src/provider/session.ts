@@ -4,7 +4,8 @@ import type { Batch } from "../live.js";
 import { type Head, isStart, type Stream } from "../stream.js";
 import { abortable, Condition, Scope, sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
-import { checkIdentity, download, find, replaced } from "./handshake.js";
+import { type Decoded, type Format, jsonFormat } from "./format.js";
+import { checkIdentity, download, find, formatOf, replaced } from "./handshake.js";
 import type { Ledger } from "./ledger.js";
 import type { LocalCopy } from "./localcopy.js";
 import { hasPassed, type Mirror, sameIncarnation } from "./mirror.js";
@@ -45,6 +46,7 @@ export class Session {
   readonly #stop = new Scope();
   readonly #retry = new Condition();
   #attempt = new Scope();
+  #format: Format = jsonFormat;
 
   constructor(
     stream: Stream,
@@ -56,7 +58,7 @@ export class Session {
     this.#stream = stream.withoutRetries();
     this.#snapshots = new Snapshots(this.#stream, options, faults, () => { this.reconnect(); });
     this.#uploader = new Uploader(this.#stream, ledger, faults, () => {
-      this.#snapshots.wrote();
+      this.#snapshots.takeOn();
       this.#considerSnapshot();
     });
   }
@@ -130,13 +132,15 @@ export class Session {
   async #serve(signal: AbortSignal): Promise<never> {
     const { ledger, faults } = this;
     const head = await find(this.#stream, () => this.#mayCreate(), signal);
+    const format = formatOf(head, ledger.local.formats);
     await this.#unbound();
     signal.throwIfAborted();
     this.#admit(head);
+    this.#format = format;
     if (this.phase === "offline") this.#enter("connecting");
     if (ledger.mirror && ledger.mirror.createdAt === head.createdAt) await this.#snapshots.note(ledger.mirror, head, signal);
     if (!ledger.mirror || ledger.mirror.stale || ledger.mirror.createdAt !== head.createdAt) {
-      const downloaded = await download(this.#stream, ledger, faults, signal);
+      const downloaded = await download(this.#stream, format, ledger, faults, signal);
       signal.throwIfAborted();
       ledger.reset(...downloaded);
       void this.copy?.sync(); // other tabs learn the identity, also if the live read fails
@@ -144,7 +148,10 @@ export class Session {
     const { mirror } = ledger;
     if (!mirror) throw new Reconnect();
     [ledger.following, this.upToDate] = [true, false];
-    const read = this.#stream.client.follower.follow({ place: this.#stream.place, contentType: head.contentType, offset: mirror.offset, receive: (batch) => { this.#receive(mirror, batch); } }, signal).catch((error: unknown) => {
+    const decode = format.live((bytes) => ledger.isUpdate(bytes));
+    const receive = (batch: Batch): void => { this.#receive(mirror, batch, decode(batch)); };
+    const followed = { place: this.#stream.place, contentType: format.contentType, offset: mirror.offset, receive };
+    const read = this.#stream.client.follower.follow(followed, signal).catch((error: unknown) => {
       if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
       mirror.stale = true; // the stream was trimmed, restored or replaced
       throw new Reconnect();
@@ -174,15 +181,22 @@ export class Session {
     checkIdentity(this.ledger, head);
   }
 
-  #receive(mirror: Mirror, { messages, offset, upToDate, closed }: Batch): void {
+  #receive(mirror: Mirror, { offset, upToDate, closed }: Batch, messages: Decoded): void {
     // The offset before the first byte is valid in every stream, so a read from there may have found another one.
-    if (mirror.received.empty && !sameIncarnation(offset, mirror.offset) && isStart(mirror.offset) && !mirror.stale) {
+    const another = mirror.received.empty && !sameIncarnation(offset, mirror.offset) && isStart(mirror.offset) && !mirror.stale;
+    if (another || messages === "damaged") {
       mirror.stale = true;
       throw new Reconnect();
+    }
+    if (messages === "incomplete") {
+      this.upToDate = false;
+      this.faults.changed.notify();
+      return;
     }
     this.ledger.receive(mirror, messages, offset);
     [this.upToDate, this.closed] = [upToDate || closed, closed];
     if (messages.length > 0) this.copy?.syncSoon();
+    if (this.#format.foreignWriters && (messages.length > 0 || this.phase !== "online")) this.#snapshots.takeOn();
     this.#considerSnapshot();
     this.faults.changed.notify();
   }
@@ -199,7 +213,7 @@ export class Session {
     if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
     this.#enter("online");
     this.#considerSnapshot();
-    await this.#uploader.run(identity, signal).catch((error: unknown) => {
+    await this.#uploader.run({ format: this.#format, identity }, signal).catch((error: unknown) => {
       throw isRefusal(error) ? new Reconnect() : error;
     });
   }
@@ -214,7 +228,7 @@ export class Session {
 
   #considerSnapshot(): void {
     const { mirror, identity } = this.ledger;
-    if (mirror && this.phase === "online") this.#snapshots.consider(mirror, identity, this.#attempt.signal);
+    if (mirror && this.phase === "online") this.#snapshots.consider(mirror, { format: this.#format, identity }, this.#attempt.signal);
   }
 
   async #recover(error: unknown, failures: number): Promise<void> {

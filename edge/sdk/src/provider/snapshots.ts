@@ -1,10 +1,9 @@
-import { toBase64 } from "../bytes.js";
 import { hasStatus } from "../errors.js";
-import { json } from "../media.js";
 import { type Head, isStart, type Stream } from "../stream.js";
 import { extensionUrl } from "../urls.js";
 import { sleep, unref } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
+import type { Destination } from "./format.js";
 import type { Mirror } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 
@@ -17,9 +16,9 @@ const refusedPauseMs = 10_000;
 /** Marks a snapshot as made from a mirror, and so as complete. */
 const contentType = "application/octet-stream; mirror=1";
 
-/** Publishes snapshots of the mirror, if this client writes. By default they cost no more bytes than the updates do. */
+/** Publishes snapshots of the mirror, if this client is responsible for updates. By default they cost no more bytes than the updates do. */
 export class Snapshots {
-  #wrote = false;
+  #responsible = false;
   #busy = false;
   #refusals = 0;
   #notBefore = 0;
@@ -36,8 +35,9 @@ export class Snapshots {
     return this.#busy;
   }
 
-  wrote(): void {
-    this.#wrote = true;
+  /** Notes an update for which no other client will publish a snapshot. */
+  takeOn(): void {
+    this.#responsible = true;
   }
 
   /**
@@ -60,12 +60,12 @@ export class Snapshots {
   }
 
   /** Publishes in the background for as long as a snapshot is due. */
-  consider(mirror: Mirror, identity: string | undefined, signal: AbortSignal): void {
+  consider(mirror: Mirror, to: Destination, signal: AbortSignal): void {
     if (this.#busy || signal.aborted || !this.#due(mirror)) return;
     this.#busy = true;
-    void this.#publish(mirror, identity, signal).then(() => (this.#refusals = 0), async (error: unknown) => {
+    void this.#publish(mirror, to, signal).then(() => (this.#refusals = 0), async (error: unknown) => {
       if (hasStatus(error, 409)) return; // another client was first
-      this.#wrote = true;
+      this.#responsible = true;
       if (signal.aborted) return;
       this.faults.failures++;
       this.faults.changed.notify();
@@ -75,29 +75,30 @@ export class Snapshots {
     }).finally(() => {
       this.#busy = false;
       this.faults.changed.notify();
-      unref(setTimeout(() => { this.consider(mirror, identity, signal); }));
+      unref(setTimeout(() => { this.consider(mirror, to, signal); }));
     });
   }
 
   #due({ snapshot: { size, updates, bytes } }: Mirror): boolean {
     const every = this.options.snapshotEvery;
-    if (!this.#wrote || updates === 0 || every === Infinity || Date.now() < this.#notBefore) return false;
+    if (!this.#responsible || updates === 0 || every === Infinity || Date.now() < this.#notBefore) return false;
     if (size === 0) return true; // a bucket's retention stops only at a snapshot
     return every === undefined ? bytes >= Math.max(size, minBytes) : updates >= every;
   }
 
-  async #publish(mirror: Mirror, identityMatch: string | undefined, signal: AbortSignal): Promise<void> {
-    this.#wrote = false;
+  async #publish(mirror: Mirror, { format, identity: identityMatch }: Destination, signal: AbortSignal): Promise<void> {
+    this.#responsible = false;
     if (!(await this.note(mirror, await this.stream.head({ signal }), signal))) { // another client was first, or retention
       if (mirror.stale) this.onStale();
       return;
     }
-    const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting().map(toBase64)];
+    const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting()];
+    const repeated = format.encode(waiting);
     // The state lacks these updates, so they must follow it in the stream.
-    if (waiting.length > 0) await this.stream.append(JSON.stringify(waiting), { contentType: json, identityMatch, signal });
+    if (waiting.length > 0) await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the deleted updates download this snapshot, and upload what it lacks.
     const digest = await this.stream.publishSnapshot(offset, state, { contentType: before.truncatedAt === undefined ? contentType : undefined, signal });
-    const size = state.length + 2 * waiting.join("").length;
+    const size = state.length + (waiting.length > 0 ? 2 * repeated.length : 0);
     const { updates, bytes } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
     mirror.snapshot = { digest, size, updates: updates - before.updates, bytes: bytes - before.bytes };
     if (this.options.trim) await this.stream.trim(offset, { signal }).catch((error: unknown) => { if (!hasStatus(error, 409)) throw error; });

@@ -1,10 +1,9 @@
-import { toBase64 } from "../bytes.js";
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isAnswer, UnknownOutcomeError } from "../errors.js";
-import { json } from "../media.js";
 import type { Stream } from "../stream.js";
 import { Condition } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
+import type { Destination } from "./format.js";
 import type { Ledger } from "./ledger.js";
 import { hasPassed } from "./mirror.js";
 import type { Entry } from "./outbox.js";
@@ -54,7 +53,7 @@ export class Uploader {
   }
 
   /** Runs until the signal aborts. It throws if the connection must be checked. */
-  async run(identity: string | undefined, signal: AbortSignal): Promise<void> {
+  async run(to: Destination, signal: AbortSignal): Promise<void> {
     const { outbox } = this.ledger;
     // The stream may have been restored since the last run.
     for (const entry of outbox.entries) Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
@@ -64,7 +63,7 @@ export class Uploader {
       const batch = this.#next();
       if (batch.length > 0) {
         this.sending = true;
-        await this.#send(batch, identity, signal).finally(() => { this.sending = false; this.faults.changed.notify(); }).catch((error: unknown) => this.#failed(error, batch, signal));
+        await this.#send(batch, to, signal).finally(() => { this.sending = false; this.faults.changed.notify(); }).catch((error: unknown) => this.#failed(error, batch, signal));
         continue;
       }
       this.#failures = 0;
@@ -110,15 +109,15 @@ export class Uploader {
   }
 
   /** A request takes the range of its entries' numbers, so that another tab can continue wherever its batches end. */
-  async #send(batch: Entry[], identityMatch: string | undefined, signal: AbortSignal): Promise<void> {
+  async #send(batch: Entry[], { format, identity: identityMatch }: Destination, signal: AbortSignal): Promise<void> {
     const [first] = batch;
     if (!first) return;
     const base = Math.min(this.#bases.get(first.producer) ?? 0, first.seq);
     const producer = { id: base === 0 ? first.producer : `${first.producer}/${String(base)}`, epoch: 0, seq: first.seq - base };
-    const body = JSON.stringify(batch.map((entry) => toBase64(entry.update)));
+    const body = format.encode(batch.map((entry) => entry.update));
     let [accepted, offset] = [batch.length, ""];
     try {
-      ({ offset } = await this.stream.append(body, { contentType: json, producer, lastSeq: producer.seq + batch.length - 1, identityMatch, signal }));
+      ({ offset } = await this.stream.append(body, { contentType: format.contentType, producer, lastSeq: producer.seq + batch.length - 1, identityMatch, signal }));
     } catch (thrown) {
       const error = thrown instanceof UnknownOutcomeError ? thrown.cause : thrown; // the next attempt has the same numbers
       if (!hasStatus(error, 409) || error.code !== "producer-sequence-gap") throw error;
