@@ -33,7 +33,7 @@ func TestSDK(t *testing.T) {
 	var onCluster, onOneNode []string
 	for _, file := range files {
 		suite := strings.TrimSuffix(filepath.Base(file), ".test.js")
-		if harness.Long() || slices.Contains([]string{"appends", "browser", "client"}, suite) {
+		if harness.Long() || slices.Contains([]string{"appends", "browser", "client", "presence"}, suite) {
 			onCluster = append(onCluster, suite)
 		} else {
 			onOneNode = append(onOneNode, suite)
@@ -77,7 +77,7 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 			t.Fatalf("the SDK accepts %s %s, but the package %[1]s-lowest is %[3]s", name, accepted, version)
 		}
 	}
-	suites := []string{"invariants", "model", "providers", "stored"}
+	suites := []string{"invariants", "model", "presence", "providers", "stored"}
 	runOnOneNode(t, project, "", harness.Scale(suites, append(suites, "appends", "proxies")), modelSeeds("13", "13-16"))
 }
 
@@ -85,7 +85,7 @@ func TestSDKWithTheLowestPeers(t *testing.T) {
 func TestSDKWithTheLastRelease(t *testing.T) {
 	harness.ParallelBusy(t)
 	program := harness.Release(t, harness.LastRelease)
-	runOnOneNode(t, installPacked(t, ""), program, []string{"model", "providers", "appends", "proxies", "stored"}, lastRelease, modelSeeds("17", "17-20"))
+	runOnOneNode(t, installPacked(t, ""), program, []string{"model", "presence", "providers", "appends", "proxies", "stored"}, lastRelease, modelSeeds("17", "17-20"))
 }
 
 // runOnOneNode runs suites, two at a time, against a program, or against the one under test if that is "".

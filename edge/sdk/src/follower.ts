@@ -1,9 +1,21 @@
 import type { Connection } from "./connection.js";
-import { asError, hasStatus } from "./errors.js";
-import { type Batch, listRequest, listUpdate, readBatch, streamBatches } from "./live.js";
+import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
+import { type Batch, type ChannelEvent, channelEvent, listRequest, listUpdate, readBatch, streamBatches } from "./live.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { type Place, withQuery } from "./urls.js";
-import { Condition, Scope, sleep } from "./wait.js";
+import { Condition, Scope, sleep, unref } from "./wait.js";
+
+/** Listens to an awareness channel of a stream. Its methods do not throw. */
+export interface Channel {
+  readonly name: string;
+  /** Where the next response continues. The follower advances it. */
+  offset: string;
+  /** A response carries the channel, so its server supports presence. */
+  opened(): void;
+  receive(message: Uint8Array): void;
+  /** No messages arrive until the next `opened`. Without a reason, the stream's own read has ended. */
+  lost(reason?: unknown): void;
+}
 
 /** A stream to follow. It is JSON or binary, because SSE changes the bytes of a text. */
 export interface Followed {
@@ -11,6 +23,7 @@ export interface Followed {
   contentType: string;
   offset: string;
   receive: (batch: Batch) => void;
+  channel?: Channel;
 }
 
 interface Reader extends Followed {
@@ -18,11 +31,14 @@ interface Reader extends Followed {
   end: (error?: unknown) => void;
 }
 
-/** The server's limit. */
-const maxList = 10_000;
+/** The server's limit of 10,000 entries, of which a stream with a channel takes two. */
+const maxList = 5000;
 
 /** How long a list waits for more streams before it reconnects. */
 const gatherMs = 20;
+
+/** How long streams are read without their channels after a temporary failure. */
+const retryChannelsMs = 3000;
 
 /** Streams that are polled one by one get at most 20 requests a second. */
 const pollMsPerReader = 50;
@@ -59,6 +75,7 @@ export class Follower {
           group.delete(url);
           signal.removeEventListener("abort", abort);
           if (group.size === 0) this.#responses.get(group)?.abort();
+          reader.channel?.lost();
           if (error === undefined) resolve();
           else reject(asError(error));
         },
@@ -84,7 +101,7 @@ export class Follower {
       try {
         release ??= await takeSlot(first.place.url);
         const live = release !== undefined;
-        await this.#readAlone(group, readers, first, live, scope.signal);
+        if (!(await this.#readWithChannels(group, readers, first, live, scope))) await this.#readAlone(group, readers, first, live, scope.signal);
       } catch (error) {
         if (!scope.signal.aborted) for (const reader of readers) reader.end(error);
       }
@@ -96,10 +113,29 @@ export class Follower {
     release?.();
   }
 
+  /** Reports whether it got a response. If not, the streams must be read without their channels: presence never holds up a document. */
+  async #readWithChannels(group: Map<string, Reader>, readers: Reader[], { place: { list } }: Reader, live: boolean, scope: Scope): Promise<boolean> {
+    const listeners = readers.filter((reader) => reader.channel);
+    if (listeners.length === 0) return false;
+    let failure: Error | undefined;
+    if (!list) failure = new UrsulaError(400, "presence-unsupported", "the stream's URL does not show its bucket: open the stream through a Bucket");
+    else if (!live) failure = new Error("the browser has no connection to spare for presence");
+    else failure = await this.#readList(group, readers, listeners, list.url, live, scope.signal);
+    if (!failure) return true;
+    if (hasCode(failure, "invalid-stream-list")) failure = new UrsulaError(400, "presence-unsupported", `the server refuses presence, and may need an upgrade (${failure.message})`);
+    for (const { place, channel } of listeners) if (group.get(place.url)?.channel === channel) channel?.lost(failure);
+    // The next response tries again. After a temporary failure it comes early.
+    if (live && isTemporary(failure)) {
+      const timer = unref(setTimeout(() => { scope.abort(); }, retryChannelsMs));
+      scope.signal.addEventListener("abort", () => { clearTimeout(timer); });
+    }
+    return false;
+  }
+
   async #readAlone(group: Map<string, Reader>, readers: Reader[], first: Reader, live: boolean, signal: AbortSignal): Promise<void> {
     const { list } = first.place;
     if (readers.length === 1 || !list) return live ? this.#readStream(group, first, signal) : this.#readByPolls(group, readers, signal);
-    const failure = await this.#readList(group, readers, list.url, live, signal);
+    const failure = await this.#readList(group, readers, [], list.url, live, signal);
     if (!failure) return;
     if (!hasStatus(failure, 400, 403, 404, 405, 413)) throw failure;
     // The refusal is about the list, not its streams. It may come from a proxy, so the next response tries a list again.
@@ -116,18 +152,21 @@ export class Follower {
   }
 
   /**
-   * Unless it is `live`, it is a poll: it disconnects when all streams are up to date.
+   * Unless it is `live`, it is a poll: it disconnects when all streams are up to date. It carries the channels of the `listeners`.
    * If the request fails before its response begins, it returns the error.
    */
-  async #readList(group: Map<string, Reader>, readers: Reader[], listing: string, live: boolean, signal: AbortSignal): Promise<Error | undefined> {
+  async #readList(group: Map<string, Reader>, readers: Reader[], listeners: Reader[], listing: string, live: boolean, signal: AbortSignal): Promise<Error | undefined> {
     const named = new Map(readers.map((reader) => [nameOf(reader), reader]));
-    const [url, init] = listRequest(listing, Array.from(named, ([name, { offset }]) => ({ name, offset })));
+    const channels = listeners.flatMap((reader) => (reader.channel ? [{ name: nameOf(reader), offset: reader.channel.offset, channel: reader.channel.name }] : []));
+    const [url, init] = listRequest(listing, [...Array.from(named, ([name, { offset }]) => ({ name, offset })), ...channels]);
     const [behind, due] = [new Set(readers), live ? undefined : this.#poll.wait(signal, pollMs)];
     let [opened, silent] = [false, true];
     try {
       for await (const event of this.connection.response(url, { ...init, signal })) {
         opened = true;
-        if (!["data", "error", "delayed"].includes(event.event ?? "")) continue;
+        const heard = channelEvent(event);
+        if (heard) deliverPresence(group, named.get(heard.name), heard);
+        if (heard || !["data", "error", "delayed"].includes(event.event ?? "")) continue;
         silent = false;
         const update = listUpdate(event);
         const reader = named.get(update.name);
@@ -171,4 +210,13 @@ function deliver(group: Map<string, Reader>, reader: Reader, batch: Batch): void
   } catch (error) {
     reader.end(error);
   }
+}
+
+function deliverPresence(group: Map<string, Reader>, reader: Reader | undefined, event: ChannelEvent): void {
+  if (!reader?.channel || group.get(reader.place.url) !== reader) return;
+  const { channel } = reader;
+  if (event.type === "open" || event.type === "message") channel.offset = event.offset;
+  if (event.type === "open") channel.opened();
+  if (event.type === "message") channel.receive(event.message);
+  if (event.type === "error") channel.lost(hasStatus(event.error, 401, 403, 404, 410) ? undefined : event.error); // the stream gets those too
 }

@@ -46,14 +46,15 @@ export async function* streamBatches<T>(events: AsyncIterable<EventSourceMessage
   }
 }
 
-/** Returns the request that follows streams from their offsets. */
-export function listRequest(listing: string, entries: readonly { name: string; offset: string }[]): [URL, RequestInit] {
-  const streams = entries.map(({ name, offset }) => ({ stream_id: name, offset }));
+/** Returns the request that follows streams, or their awareness channels, from their offsets. */
+export function listRequest(listing: string, entries: readonly { name: string; offset: string; channel?: string }[]): [URL, RequestInit] {
+  const streams = entries.map(({ name, offset, channel }) => ({ stream_id: name, offset, awareness: channel }));
   return [withQuery(listing, { live: "sse" }), { method: "POST", headers: { "Content-Type": json }, body: JSON.stringify({ streams }) }];
 }
 
 interface ListEvent<T> {
   stream_id: string;
+  awareness?: string;
   next_offset: string;
   content_type?: string;
   up_to_date?: true;
@@ -64,6 +65,19 @@ interface ListEvent<T> {
   status: number;
   code: string;
   detail?: string;
+}
+
+/** An event of a list about a stream's awareness channel: that the server listens to it, a message, or a failure. */
+export type ChannelEvent = { name: string } & ({ type: "open"; offset: string } | { type: "message"; offset: string; message: Uint8Array } | { type: "error" | "delayed"; error: UrsulaError });
+
+/** Parses an event of a list, if it is about a channel. */
+export function channelEvent({ event, data }: EventSourceMessage): ChannelEvent | undefined {
+  if (event !== "awareness" && event !== "error" && event !== "delayed") return undefined;
+  const e = JSON.parse(data) as ListEvent<never>;
+  const [name, offset] = [e.stream_id, e.next_offset];
+  if (e.awareness === undefined) return undefined;
+  if (event !== "awareness") return { type: event, name, error: new UrsulaError(e.status, e.code, e.detail ?? "") };
+  return e.base64 === undefined ? { type: "open", name, offset } : { type: "message", name, offset, message: fromBase64(e.base64) };
 }
 
 /** Parses a `data`, `error` or `delayed` event of a list. Only the first batch of a stream has a content type. */

@@ -1,4 +1,5 @@
-import type { ImportStatus, LoroDoc, PeerID, VersionVector } from "loro-crdt";
+import type { EphemeralStore, ImportStatus, LoroDoc, PeerID, VersionVector } from "loro-crdt";
+import { LoroRoster } from "./lororoster.js";
 import type { Contents, Local, Replica } from "./provider/crdt.js";
 import { jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
@@ -7,11 +8,16 @@ import { hull, Ranges } from "./provider/ranges.js";
 import { Stream } from "./stream.js";
 import { unref } from "./wait.js";
 
+export interface LoroOptions extends ProviderOptions {
+  /** A store to share with the document's other clients. The keys that this one has set last do not time out. It stays yours to destroy. */
+  ephemeral?: EphemeralStore;
+}
+
 /** Loro has no event for an edit that is not committed, or an import without a visible change, so the document is polled. */
 const pollMs = 1000;
 
 /** Keeps a Loro document in a stream, which it creates if there is none. It commits edits that are left open for a second. */
-export function connectLoro(doc: LoroDoc, stream: Stream | string, options: ProviderOptions = {}): Provider {
+export function connectLoro(doc: LoroDoc, stream: Stream | string, options: LoroOptions = {}): Provider {
   // Loro has one build for each kind of bundler, so the class comes from the application's document.
   const Doc = doc.constructor as new () => LoroDoc;
   let applying = false;
@@ -65,7 +71,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Prov
       };
     },
   };
-  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options);
+  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.ephemeral && new LoroRoster(options.ephemeral));
 }
 
 function rangesOf(version: VersionVector): Ranges {

@@ -10,11 +10,16 @@ const held = new Set<string>();
 const inBrowser = (): boolean => "document" in globalThis || "WorkerGlobalScope" in globalThis;
 
 /** Reserves a connection for a live read. It returns the function that releases it, or nothing if none is free. */
-export async function takeSlot(url: string): Promise<(() => void) | undefined> {
+export const takeSlot = (url: string): Promise<(() => void) | undefined> => take(url, "live", liveReads);
+
+/** Reserves the one connection that presence messages share, so that another is always left for edits. */
+export const takePresenceSlot = (url: string): Promise<(() => void) | undefined> => take(url, "presence", 1);
+
+async function take(url: string, use: string, slots: number): Promise<(() => void) | undefined> {
   const { protocol, origin } = new URL(url);
   if (protocol !== "http:" || !inBrowser()) return () => undefined; // with TLS, browsers use HTTP/2
-  for (let slot = 0; slot < liveReads; slot++) {
-    const name = `ursula live ${origin} ${String(slot)}`;
+  for (let slot = 0; slot < slots; slot++) {
+    const name = `ursula ${use} ${origin} ${String(slot)}`;
     if (held.has(name)) continue;
     held.add(name);
     const unlock = await tryLock(name);

@@ -5,6 +5,14 @@ import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
 import { contentsOf, exportRanges, versionOf } from "./yjsranges.js";
+import { type Awareness, YjsRoster } from "./yjsroster.js";
+
+export type { Awareness };
+
+export interface YjsOptions extends ProviderOptions {
+  /** An `Awareness` of `y-protocols`, to share with the document's other clients. It stays yours to destroy. */
+  awareness?: Awareness;
+}
 
 /** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
 const providers = new WeakMap<Y.Doc, number>();
@@ -12,7 +20,7 @@ const providers = new WeakMap<Y.Doc, number>();
 const isUnsynced = (doc: Y.Doc): boolean => doc.store.clients.size > 0 && !providers.has(doc);
 
 /** Keeps a Yjs document in a stream, which it creates if there is none. A subdocument needs a provider and a stream of its own. */
-export function connectYjs(doc: Y.Doc, stream: Stream | string, options: ProviderOptions = {}): Provider {
+export function connectYjs(doc: Y.Doc, stream: Stream | string, options: YjsOptions = {}): Provider {
   const origin = Symbol("ursula");
   const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
   const local: Local = {
@@ -49,7 +57,7 @@ export function connectYjs(doc: Y.Doc, stream: Stream | string, options: Provide
       };
     },
   };
-  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options);
+  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.awareness && new YjsRoster(options.awareness, origin));
 }
 
 function replicaOf({ gc, gcFilter }: Y.Doc): Replica {

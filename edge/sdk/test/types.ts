@@ -2,11 +2,13 @@
 import { Bucket, type Provider, signUrl } from "@ursula/sdk";
 import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
-import { LoroDoc } from "loro-crdt";
+import { EphemeralStore, LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
 
 const bucket = new Bucket("http://127.0.0.1:4437");
 export const providers: Provider[] = [connectYjs(new Y.Doc(), bucket.stream("a")), connectLoro(new LoroDoc(), bucket.stream("b"))];
+
+connectLoro(new LoroDoc(), bucket.stream("c"), { ephemeral: new EphemeralStore<{ cursor: number }>() });
 
 for await (const update of bucket.follow<{ n: number }>({ a: "-1" })) {
   if (update.type === "batch") update.messages[0]?.n.toFixed();

@@ -29,6 +29,8 @@ export interface Status {
   storageError?: unknown;
   /** The temporary failure that the provider is retrying, such as a lost connection or a 503. */
   connectionError?: unknown;
+  /** Why the presence of others does not arrive, or this client's is not sent. It does not affect the document. */
+  presenceError?: unknown;
 }
 
 export interface ProviderOptions {

@@ -8,6 +8,7 @@ import { Ledger } from "./ledger.js";
 import { LocalCopy } from "./localcopy.js";
 import type { ProviderOptions, Status } from "./options.js";
 import { Outbox } from "./outbox.js";
+import { Presence, type Roster } from "./presence.js";
 import type { Ranges } from "./ranges.js";
 import { Session } from "./session.js";
 
@@ -26,6 +27,7 @@ export class Provider {
   readonly #ledger: Ledger;
   readonly #copy: LocalCopy | undefined;
   readonly #session: Session;
+  readonly #presence: Presence | undefined;
   readonly #listeners = new Scope();
   readonly #truncated = new Error("retention has deleted the document's first updates, and it has no snapshot");
   #loading: Promise<void> | undefined;
@@ -33,7 +35,7 @@ export class Provider {
   #erasing = false;
 
   /** @internal */
-  constructor(local: Local, stream: Stream, options: ProviderOptions) {
+  constructor(local: Local, stream: Stream, options: ProviderOptions, roster?: Roster) {
     if (!((options.snapshotEvery ?? 1) >= 1)) throw new TypeError("snapshotEvery is at least 1");
     this.#options = options;
     const report = (error: unknown): void => {
@@ -43,7 +45,8 @@ export class Provider {
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
     const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (updates) => this.#copy?.dependencies.received(updates)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
-    this.#session = new Session(stream, ledger, this.#copy, faults, options);
+    this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.length > 0);
+    this.#session = new Session(stream, ledger, this.#copy, faults, options, this.#presence);
     this.#listen();
     this.#session.run().catch(faults.report);
     void this.#publishStatus();
@@ -73,6 +76,7 @@ export class Provider {
       pending: unsent.length + unseen,
       unsaved: unsent.filter((entry) => entry.stored !== "yes").length + unseen,
       identity: this.#ledger.identity, closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
+      presenceError: this.#presence?.error,
     };
   }
 
@@ -153,6 +157,7 @@ export class Provider {
       faults.report(error); // the application has freed the document
     }
     this.#listeners.abort();
+    const leaving = this.#presence?.stop();
     const [{ failures }, deadline] = [faults, Date.now() + drainMs];
     const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.entries.some((entry) => entry.stored === "no"));
     const busy = (): boolean => session.writing || outbox.entries.some((entry) => !entry.flaw && !entry.refusal);
@@ -161,6 +166,7 @@ export class Provider {
     session.stop();
     await this.#copy?.sync();
     this.#copy?.close();
+    await leaving;
     const { unsaved } = this.status;
     if (unsaved > 0 && !this.#erasing) (this.#options.onError ?? console.error)(new Error(`the provider was destroyed with ${String(unsaved)} update(s) that are neither uploaded nor stored`));
   }
@@ -211,5 +217,7 @@ export class Provider {
     addEventListener("online", () => { this.#session.retry(); }, { signal });
     addEventListener("offline", () => { this.#session.reconnect(); }, { signal });
     for (const event of ["pagehide", "visibilitychange"]) addEventListener(event, () => this.#ledger.audit(), { signal });
+    addEventListener("pagehide", () => void this.#presence?.leave(), { signal });
+    addEventListener("pageshow", () => { this.#presence?.resume(); }, { signal });
   }
 }

@@ -1,5 +1,6 @@
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isErrorPage } from "../errors.js";
+import type { Channel } from "../follower.js";
 import type { Batch } from "../live.js";
 import { type Head, isStart, type Stream } from "../stream.js";
 import { abortable, Condition, Scope, sleep } from "../wait.js";
@@ -54,6 +55,7 @@ export class Session {
     private readonly copy: LocalCopy | undefined,
     private readonly faults: Faults,
     private readonly options: ProviderOptions,
+    private readonly presence: Channel | undefined,
   ) {
     this.#stream = stream.withoutRetries();
     this.#snapshots = new Snapshots(this.#stream, options, faults, () => { this.reconnect(); });
@@ -150,7 +152,7 @@ export class Session {
     [ledger.following, this.upToDate] = [true, false];
     const decode = format.live((bytes) => ledger.isUpdate(bytes));
     const receive = (batch: Batch): void => { this.#receive(mirror, batch, decode(batch)); };
-    const followed = { place: this.#stream.place, contentType: format.contentType, offset: mirror.offset, receive };
+    const followed = { place: this.#stream.place, contentType: format.contentType, offset: mirror.offset, receive, channel: this.presence };
     const read = this.#stream.client.follower.follow(followed, signal).catch((error: unknown) => {
       if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
       mirror.stale = true; // the stream was trimmed, restored or replaced

@@ -1,0 +1,221 @@
+import { pauseAfter } from "../connection.js";
+import { asError, hasStatus } from "../errors.js";
+import type { Channel } from "../follower.js";
+import { fromFrames, toFrames } from "../frames.js";
+import { statusIs } from "../proofs.js";
+import { takePresenceSlot } from "../slots.js";
+import type { Stream } from "../stream.js";
+import { withQuery } from "../urls.js";
+import { Condition, Scope, unref } from "../wait.js";
+import { type Faults, isRefusal } from "./faults.js";
+
+/** The states of this client and the others, as a CRDT library keeps them. Its updates may be lost, repeated and reordered. */
+export interface Roster {
+  readonly channel: string;
+  /** Calls `changed` after each change of the local state, and after a `renew`. Returns a function that ends the calls. */
+  observe(changed: () => void): () => void;
+  /** Makes the local state, if there is one, newer than every update so far. */
+  renew(): void;
+  /** Returns the whole local state, or its removal. It is empty if the others have nothing to learn. */
+  state(): Uint8Array[];
+  /** Returns updates that remove the local state elsewhere. The state itself stays. */
+  farewell(): Uint8Array[];
+  /** Reports whether the update comes from a newcomer who sends no greeting. Throws if the bytes are no update. */
+  apply(update: Uint8Array): boolean;
+  /** Removes the states of others, if the library can. */
+  forget(): void;
+}
+
+/** Asks the others for their states. To Yjs and Loro it is an update without entries. */
+const greeting = Uint8Array.of(0);
+
+const isGreeting = (update: Uint8Array): boolean => update.length === 1 && update[0] === 0;
+
+/**
+ * No document has this type. A load balancer may send a message to an older server than the one that has shown support, which
+ * then refuses it instead of appending it.
+ */
+const headers = { "Content-Type": "application/x-awareness" };
+
+/** The least time between two messages. A 429 doubles it, up to `slowestMs`. */
+const fastestMs = 100;
+const slowestMs = 2000;
+
+/** How long a message waits for edits to be uploaded first. */
+const yieldMs = 500;
+
+/** A newcomer is answered within one to three of these. The official provider posts its state before it listens. */
+const answerMs = 100;
+
+const postMs = 5000;
+const farewellMs = 1000;
+
+/** Keeps a roster in an awareness channel of the document's stream. It posts only while a live read carries that channel. */
+export class Presence implements Channel {
+  offset = "-1";
+  /** Why states do not arrive, or cannot be sent. */
+  error: Error | undefined;
+  readonly #stop = new Scope();
+  readonly #wake = new Condition();
+  readonly #unobserve: () => void;
+  #listening = false;
+  #away = false;
+  /** The others may have a state of this client. */
+  #shown = false;
+  #due = false;
+  #greet = false;
+  #answer: ReturnType<typeof setTimeout> | undefined;
+  #intervalMs = fastestMs;
+  #failures = 0;
+  #reported: string | undefined;
+
+  /** `uploading` reports whether there are edits to send. */
+  constructor(
+    private readonly roster: Roster,
+    private readonly stream: Stream,
+    private readonly faults: Faults,
+    private readonly uploading: () => boolean,
+  ) {
+    this.#unobserve = roster.observe(() => {
+      this.#due = true;
+      this.#wake.notify();
+    });
+    this.#run().catch(faults.report);
+  }
+
+  get name(): string {
+    return this.roster.channel;
+  }
+
+  opened(): void {
+    if (this.#listening || this.#stop.signal.aborted) return;
+    this.#listening = true;
+    this.#fail(undefined);
+    this.#join();
+  }
+
+  receive(message: Uint8Array): void {
+    if (this.#away) return;
+    this.#guard(() => {
+      const updates = fromFrames(message);
+      if (!updates) throw new TypeError("skipped a presence message that is not framed");
+      for (const update of updates) if (isGreeting(update) || this.roster.apply(update)) this.#answerSoon();
+    });
+  }
+
+  lost(reason?: unknown): void {
+    if (this.#stop.signal.aborted) return;
+    [this.#listening, this.#shown, this.offset] = [false, false, "-1"];
+    this.#fail(reason);
+    this.#guard(() => { this.roster.forget(); });
+  }
+
+  /** Tells the others that this client is gone, until `resume`. The request outlives a page, and never fails. */
+  async leave(): Promise<void> {
+    const shown = this.#shown;
+    [this.#away, this.#shown] = [true, false];
+    if (shown) await this.#post(() => this.roster.farewell(), farewellMs, true).catch(() => undefined); // the state times out instead
+  }
+
+  resume(): void {
+    if (!this.#away || this.#stop.signal.aborted) return;
+    this.#away = false;
+    this.#join();
+  }
+
+  /** Leaves for good, and lets go of the roster at once. */
+  stop(): Promise<void> {
+    const leaving = this.leave();
+    this.#stop.abort();
+    clearTimeout(this.#answer);
+    this.#guard(() => {
+      this.#unobserve();
+      this.roster.forget();
+    });
+    return leaving;
+  }
+
+  #join(): void {
+    this.#greet = true;
+    this.#guard(() => { this.roster.renew(); });
+    this.#wake.notify();
+  }
+
+  #answerSoon(): void {
+    this.#answer ??= unref(setTimeout(() => {
+      this.#answer = undefined;
+      this.#guard(() => { this.roster.renew(); });
+    }, answerMs * (1 + 2 * Math.random())));
+  }
+
+  get #ready(): boolean {
+    return this.#due && this.#listening && !this.#away;
+  }
+
+  /** Sends the latest state, one request at a time. Edits go first, and while they fail nothing competes with them for the client's limits. */
+  async #run(): Promise<void> {
+    const [{ signal }, { faults }] = [this.#stop, this];
+    const ready = (): boolean => this.#ready;
+    while (!signal.aborted) {
+      if (!ready()) {
+        await this.#wake.wait(signal);
+        continue;
+      }
+      for (const end = Date.now() + yieldMs; this.uploading() && ready() && Date.now() < end; ) await faults.changed.wait(signal, end - Date.now(), false);
+      const release = faults.current.connection ? undefined : await takePresenceSlot(this.stream.url);
+      const pause = release && ready() ? await this.#send() : fastestMs * Math.random();
+      release?.();
+      await new Condition().wait(signal, pause, false);
+    }
+  }
+
+  /** Returns the pause before the next message. */
+  async #send(): Promise<number> {
+    const [greet, { backoff }] = [this.#greet, this.stream];
+    this.#due = false;
+    try {
+      const state = this.roster.state();
+      if (state.length === 0) return 0;
+      [this.#greet, this.#shown] = [false, true];
+      await this.#post(() => (greet ? [...state, greeting] : state), postMs, false);
+      [this.#failures, this.#intervalMs] = [0, Math.max(this.#intervalMs * 0.95, fastestMs)];
+      if (this.#listening) this.#fail(undefined);
+      return this.#intervalMs;
+    } catch (error) {
+      this.#greet ||= greet;
+      if (this.#listening) this.#fail(error);
+      if (hasStatus(error, 429)) this.#intervalMs = Math.min(this.#intervalMs * 2, slowestMs);
+      this.#due ||= !isRefusal(error); // after a refusal, the next change or renewal tries again
+      return Math.max(this.#intervalMs, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error));
+    }
+  }
+
+  async #post(updates: () => Uint8Array[], timeoutMs: number, keepalive: boolean): Promise<void> {
+    const [body, scope] = [toFrames(updates()), new Scope()];
+    if (body.length === 0) return;
+    const init = { method: "POST", headers, body, keepalive, signal: scope.signal, proof: statusIs(204) };
+    await scope.limit(timeoutMs, this.stream.client.connection.once(withQuery(this.stream.url, { awareness: this.name }), init));
+  }
+
+  #fail(reason: unknown): void {
+    const error = reason === undefined ? undefined : asError(reason);
+    if (error?.message === this.error?.message) return;
+    this.error = error;
+    if (isRefusal(error)) this.#report(error);
+    this.faults.changed.notify();
+  }
+
+  /** The roster calls the application's observers. Their exceptions, and the messages of others, must not end the live read. */
+  #guard(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      this.#report(asError(error));
+    }
+  }
+
+  #report(error: Error): void {
+    if (error.message !== this.#reported) this.faults.report(error);
+    this.#reported = error.message;
+  }
+}

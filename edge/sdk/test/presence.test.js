@@ -1,0 +1,194 @@
+// Yjs awareness and Loro's ephemeral store.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
+import { Bucket, signUrl, Stream } from "@ursula/sdk";
+import { EphemeralStore } from "loro-crdt";
+import { kinds, openOfficial, read, readAnew, tool } from "./documents.js";
+import { backoff, bucket, fresh, lastRelease, secret, server, token, until } from "./setup.js";
+
+const { Awareness } = tool("y-protocols/awareness");
+
+// Nothing is renewed or times out by itself, so whatever a test sees is the provider's doing.
+const rosters = {
+  yjs(doc, name, awareness = new Awareness(doc)) {
+    clearInterval(awareness._checkInterval);
+    return {
+      options: { awareness }, channel: "default", set: (value) => awareness.setLocalState(value === null ? null : { name, value }),
+      all: () => Object.fromEntries([...awareness.getStates().values()].filter((state) => state.name).map((state) => [state.name, state.value])),
+    };
+  },
+  loro(doc, name, ephemeral = new EphemeralStore(3_600_000)) {
+    return {
+      options: { ephemeral }, channel: "loro", set: (value) => (value === null ? ephemeral.delete(name) : ephemeral.set(name, value)),
+      all: () => ephemeral.getAllStates(), destroy: () => ephemeral.destroy(),
+    };
+  },
+};
+
+const isPresence = (url) => new URL(url).searchParams.has("awareness");
+const hasChannel = (init) => typeof init.body === "string" && init.body.includes('"awareness"');
+const problem = (status, code) => new Response(JSON.stringify({ code }), { status, headers: { "Content-Type": "application/problem+json" } });
+const sees = (client, states) => until(() => isDeepStrictEqual(client.all(), states));
+const newer = { skip: lastRelease };
+
+// `client.intercept` may answer a request in the server's place, and `client.cut` breaks the live read.
+function join(t, crdt, url, name, value, { intercept, holder } = {}) {
+  const doc = kinds[crdt].create();
+  let line = new AbortController();
+  const client = { doc, ...rosters[crdt](doc, name, holder), errors: [], requests: [], intercept, cut: () => (line.abort(), (line = new AbortController())) };
+  const send = async (to, init) => {
+    client.requests.push({ ...init, url: String(to) });
+    if (String(to).includes("live=sse")) init.signal.addEventListener("abort", line.abort.bind(line = new AbortController()));
+    return (await client.intercept?.(String(to), init)) ?? fetch(to, String(to).includes("live=sse") ? { ...init, signal: line.signal } : init);
+  };
+  client.set(value);
+  client.posts = () => client.requests.filter(({ url }) => isPresence(url));
+  client.provider = kinds[crdt].connect(doc, new Stream(url, { token, backoff, fetch: send }), { ...client.options, onError: (error) => client.errors.push(error) });
+  t.after(async () => (await client.provider.destroy(), client.destroy?.()));
+  return client;
+}
+
+for (const [crdt, kind] of Object.entries(kinds)) {
+  test(`${crdt}: clients see each other come, move and go, on one live read and without a write to the stream`, newer, async (t) => {
+    const stream = bucket.stream(fresh());
+    const ann = join(t, crdt, stream.url, "ann", 1);
+    await until(() => ann.posts().length > 0);
+    const before = await stream.head();
+    // As on a server that retains no messages: only Ann's answer shows her.
+    const fromNow = (url, init) => (hasChannel(init) ? fetch(url, { ...init, body: init.body.replace('"-1","awareness"', '"now","awareness"') }) : undefined);
+    const ben = join(t, crdt, await signUrl(server, secret, { name: stream.url.split("/").at(-1), may: ["read", "append"] }), "ben", 2, { intercept: fromNow });
+    await Promise.all([ann, ben].map((client) => sees(client, { ann: 1, ben: 2 })));
+
+    const posted = ann.posts().length;
+    for (let n = 0; n <= 1000; n++) ann.set(n);
+    await sees(ben, { ann: 1000, ben: 2 });
+    assert.ok(ann.posts().length - posted < 10, "moves are coalesced");
+    ann.set(null);
+    await sees(ben, { ben: 2 });
+    ann.set(3);
+    await sees(ben, { ann: 3, ben: 2 });
+    await ben.provider.destroy();
+    await sees(ann, { ann: 3 });
+    assert.equal(ben.all().ben, 2, "the application keeps its state");
+
+    // A later provider of the same object shows its state again, and does not speak for Ann.
+    const again = join(t, crdt, stream.url, "ben", 4, { holder: Object.values(ben.options)[0] });
+    await sees(ann, { ann: 3, ben: 4 });
+    await again.provider.destroy();
+    await sees(ann, { ann: 3 });
+    assert.equal((await stream.head()).offset, before.offset);
+    assert.deepEqual(ann.requests.filter((request) => request.url.includes("live=") && !hasChannel(request)), []);
+    assert.deepEqual([ann.errors, ben.errors, again.errors, ann.provider.status.presenceError], [[], [], [], undefined]);
+  });
+
+  test(`${crdt}: a client that was offline sends its latest state, and gets that of the others`, newer, async (t) => {
+    const { url } = bucket.stream(fresh());
+    const [ann, ben] = [join(t, crdt, url, "ann", 1), join(t, crdt, url, "ben", 1)];
+    await sees(ben, { ann: 1, ben: 1 });
+    ben.intercept = () => Promise.reject(new TypeError("offline"));
+    ben.cut();
+    await until(() => ben.provider.status.connection === "offline");
+    if (crdt === "yjs") assert.deepEqual(ben.all(), { ben: 1 });
+    for (const client of [ann, ben]) client.set(2);
+    ben.intercept = undefined;
+    await Promise.all([ann, ben].map((client) => sees(client, { ann: 2, ben: 2 })));
+  });
+
+  test(`${crdt}: edits pass while presence hangs, is refused or is garbage, and presence recovers`, newer, async (t) => {
+    const { url } = bucket.stream(fresh());
+    const [ann, ben] = [join(t, crdt, url, "ann", 0), join(t, crdt, url, "ben", 0)];
+    await sees(ben, { ann: 0, ben: 0 });
+    let release;
+    const hung = new Promise((resolve) => (release = resolve));
+    for (const [n, answer] of [() => hung, () => problem(429, "too-many-requests"), () => problem(403, "forbidden")].entries()) {
+      let asked = false;
+      ann.intercept = (to) => (isPresence(to) ? ((asked = true), answer()) : undefined);
+      ann.set(n + 1);
+      await until(() => asked);
+      kind.type(ann.doc, "a");
+      await ann.provider.flush();
+      release();
+    }
+    await until(() => ann.provider.status.presenceError?.status === 403);
+    for (const body of ["garbage", Uint8Array.of(2, 9, 9)]) await fetch(`${url}?awareness=${ann.channel}`, { method: "POST", headers: { Authorization: `Bearer ${token}` }, body });
+    ann.intercept = undefined;
+    ann.set(9);
+    await sees(ben, { ann: 9, ben: 0 });
+    await until(() => read(ben.doc) === "aaa" && ann.provider.status.presenceError === undefined);
+    assert.deepEqual([ann.provider.status.error, ben.errors.length], [undefined, 2]);
+  });
+
+  // With the last release this is the real refusal.
+  test(`${crdt}: a server without presence gets none, and the document works`, async (t) => {
+    const stream = bucket.stream(fresh());
+    const old = (_, init) => (hasChannel(init) && !lastRelease ? problem(400, "invalid-stream-list") : undefined);
+    const [ann, ben] = ["ann", "ben"].map((name) => join(t, crdt, stream.url, name, 1, { intercept: old }));
+    kind.type(ann.doc, "a");
+    await until(() => read(ben.doc) === "a");
+    assert.deepEqual([ben.posts(), ben.provider.status.presenceError.code], [[], "presence-unsupported"]);
+    await ann.provider.destroy();
+    assert.deepEqual([ann.posts(), ann.errors.map(({ code }) => code)], [[], ["presence-unsupported"]]);
+    if (lastRelease) return;
+    ben.intercept = undefined; // the upgrade shows when the server ends the response
+    await sees(join(t, crdt, stream.url, "cat", 1), { ben: 1, cat: 1 });
+  });
+}
+
+test("a message that a balancer sends to an older server is not appended", newer, async (t) => {
+  const stream = bucket.stream(fresh());
+  await stream.create({ contentType: "application/octet-stream" });
+  const { offset } = await stream.head();
+  const ann = join(t, "yjs", stream.url, "ann", 1, { intercept: (to, init) => (isPresence(to) ? fetch(stream.url, init) : undefined) });
+  await until(() => ann.provider.status.presenceError);
+  assert.deepEqual([ann.provider.status.presenceError.status, (await stream.head()).offset], [409, offset]);
+});
+
+test("the documents of a bucket share one request, and each has its own people", newer, async (t) => {
+  const [lists, names] = [[], [fresh(), fresh()]];
+  const shared = new Bucket(server, { token, backoff, fetch: (to, init) => (hasChannel(init) && lists.push(JSON.parse(init.body).streams), fetch(to, init)) });
+  const mine = Object.entries(kinds).map(([crdt, kind], i) => {
+    const doc = kind.create();
+    const roster = rosters[crdt](doc, "ann");
+    const provider = kind.connect(doc, shared.stream(names[i]), roster.options);
+    t.after(async () => (await provider.destroy(), roster.destroy?.()));
+    return roster;
+  });
+  for (const [i, crdt] of Object.keys(kinds).entries()) {
+    mine[i].set(crdt);
+    await sees(join(t, crdt, bucket.stream(names[i]).url, crdt, i), { ann: crdt, [crdt]: i });
+  }
+  await Promise.all([sees(mine[0], { ann: "yjs", yjs: 0 }), sees(mine[1], { ann: "loro", loro: 1 })]);
+  assert.equal(lists.at(-1).length, 4);
+});
+
+test("loro: a client's keys outlive the store's timeout until it is cut off", newer, async (t) => {
+  const { url } = bucket.stream(fresh());
+  const [ann, ben] = ["ann", "ben"].map((name) => join(t, "loro", url, name, 1, { holder: new EphemeralStore(1000) }));
+  await sees(ben, { ann: 1, ben: 1 });
+  await until(() => ann.posts().length > 6);
+  await sees(ben, { ann: 1, ben: 1 });
+  ann.intercept = () => Promise.reject(new TypeError("offline"));
+  await sees(ben, { ben: 1 });
+});
+
+test("yjs: the official provider and the SDK's see each other", newer, async (t) => {
+  const docs = new Bucket(server, { bucket: fresh(), token, backoff });
+  await docs.create({ yjs: true });
+  const stream = docs.stream("docs/a/b");
+  await stream.create({ contentType: "application/octet-stream" });
+  const ann = join(t, "yjs", stream.url, "ann", "é😀");
+  await until(() => ann.posts().length > 0);
+  const official = await openOfficial(t, stream, { name: "ben", value: "x".repeat(300) });
+  const ben = rosters.yjs(official.doc, "ben", official.awareness);
+  await Promise.all([ann, ben].map((client) => sees(client, { ann: "é😀", ben: "x".repeat(300) })));
+  ben.set(2);
+  await sees(ann, { ann: "é😀", ben: 2 });
+  await ann.provider.destroy();
+  await sees(ben, { ben: 2 });
+  const cat = join(t, "yjs", stream.url, "cat", 3);
+  await sees(cat, { ben: 2, cat: 3 });
+  await official.provider.disconnect();
+  await sees(cat, { cat: 3 });
+  assert.deepEqual([await readAnew(t, kinds.yjs, stream), ann.errors, cat.errors], ["", [], []]);
+});
