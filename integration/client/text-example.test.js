@@ -47,7 +47,11 @@ async function open(url, device) {
 const eventually = (look) => expect.poll(look, { timeout: 300_000 });
 const says = (page, status) => eventually(() => page.locator("#status").textContent()).toMatch(status);
 const field = (page) => page.getByRole("textbox", { name: "Text", exact: true });
-const textOf = (page) => field(page).evaluate((e) => (e.querySelector(".cm-placeholder") ? "" : Array.from(e.children, (line) => line.textContent).join("\n")));
+const textOf = (page) => field(page).evaluate((shown) => {
+  const e = shown.cloneNode(true);
+  for (const caret of e.querySelectorAll(".cm-ySelectionCaret")) caret.remove();
+  return e.querySelector(".cm-placeholder") ? "" : Array.from(e.children, (line) => line.textContent).join("\n");
+});
 const has = (pages, text) => eventually(() => Promise.all(pages.map(textOf))).toEqual(pages.map(() => text));
 const click = (page, name, within = "body") => page.locator(within).getByRole("button", { name, exact: true }).click();
 const storedTitles = (page) => page.evaluate(() => Object.keys(localStorage));
@@ -87,6 +91,33 @@ test("people write together, and each undoes only their own edits", async () => 
   await field(anna).press("Control+z");
   await has([anna, ben, await open(url)], "Hello!\n Bring cake.");
   await eventually(async () => (await fetch(stream, { method: "HEAD" })).headers.get("Stream-Snapshot-Offset")).not.toBeNull();
+});
+
+test("people see who is there and what they select, also after a reload and a lost connection", async () => {
+  const { url } = await create("Presence");
+  const [anna, ben] = [await open(url), await open(url)];
+  const people = (page) => page.getByRole("list", { name: "People in this document" }).getByRole("listitem").evaluateAll((items) => items.map((item) => item.title));
+  const together = async () => {
+    const [annas, bens] = [(await people(anna))[0], (await people(ben))[0]];
+    await eventually(() => Promise.all([anna, ben].map(people))).toEqual([[annas, bens.replace(" (you)", "")], [bens, annas.replace(" (you)", "")]]);
+  };
+  await together();
+  await type(anna, "We meet at noon");
+  await field(anna).press("Control+Shift+ArrowLeft");
+  await eventually(() => ben.locator(".cm-ySelection").allTextContents()).toEqual(["noon"]);
+  expect(`${await ben.locator(".cm-ySelectionInfo").textContent()} (you)`).toBe((await people(anna))[0]);
+
+  const farewell = ben.waitForFunction(() => !document.querySelector(".cm-ySelection"));
+  await anna.reload();
+  await farewell;
+  await says(anna, /^Saved$/);
+  await together();
+  await cutOff(anna);
+  expect(await people(anna)).toHaveLength(1);
+  await restore(anna);
+  await together();
+  await anna.goto(welcome);
+  await eventually(() => people(ben)).toHaveLength(1);
 });
 
 test("edits outlive a reload without the server, and upload while another document is shown", async () => {

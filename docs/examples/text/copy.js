@@ -1,6 +1,7 @@
 // The local copy of a document: a Yjs text, and the provider that keeps it in IndexedDB and in a stream.
 import { indexedDbStorage } from "@ursula/sdk";
 import { connectYjs } from "@ursula/sdk/yjs";
+import { Awareness } from "y-protocols/awareness";
 import * as Y from "yjs";
 
 /** Begins the name of a copy's database, and the key of its title in localStorage. With accounts, it would include the user. */
@@ -31,6 +32,8 @@ function withIndex(use) {
 export class Copy {
   text = new Y.Doc().getText();
   undoManager = new Y.UndoManager(this.text, { trackedOrigins: new Set() }); // only the editor, which adds itself
+  /** Who has the document open, and their cursors. This tab has a state only while it shows the document. */
+  awareness = new Awareness(/** @type {Y.Doc} */ (this.text.doc));
   #key;
   #erasing = false;
   /** @type {{ title?: string, createdAtMs?: number } | undefined} */
@@ -45,9 +48,11 @@ export class Copy {
     this.name = name;
     this.#key = keyPrefix + name;
     this.#remembered = withIndex((index) => JSON.parse(index.getItem(this.#key) ?? "null")) ?? undefined;
+    this.awareness.setLocalState(null);
     this.provider = connectYjs(/** @type {Y.Doc} */ (this.text.doc), bucket.stream(name), {
       storage: indexedDbStorage(this.#key),
       create: false, // following an old link must not create a document
+      awareness: this.awareness,
       onStatus,
     });
   }
@@ -81,6 +86,11 @@ export class Copy {
     if (JSON.stringify(entry) === JSON.stringify(known)) return;
     this.#remembered = entry;
     withIndex((index) => index.setItem(this.#key, JSON.stringify(entry)));
+  }
+
+  close() {
+    this.provider.destroy();
+    this.awareness.destroy();
   }
 
   /** @param {{ everything?: boolean }} [options] */

@@ -53,13 +53,13 @@ export class Editor {
 
   /**
    * Shows a text. If it is shown already, the selection stays.
-   * @param {{ text: import("yjs").Text, undoManager: import("yjs").UndoManager, editable: boolean }} [shown]
+   * @param {{ text: import("yjs").Text, undoManager: import("yjs").UndoManager, awareness: import("y-protocols/awareness").Awareness, editable: boolean }} [shown]
    */
   show(shown) {
     const mode = shown?.editable ? placeholder("Start writing…") : EditorState.readOnly.of(true);
     if (shown?.text !== this.#text) {
       this.#text = shown?.text;
-      const binding = shown ? yCollab(shown.text, null, { undoManager: shown.undoManager }) : [];
+      const binding = shown ? yCollab(shown.text, shown.awareness, { undoManager: shown.undoManager }) : [];
       const doc = shown?.text.toString() ?? "";
       this.#view.setState(EditorState.create({ doc, extensions: [extensions, binding, language.of(languageOf(doc)), this.#mode.of(mode)] }));
     } else if (this.#view.state.readOnly === Boolean(shown?.editable)) {

@@ -97,7 +97,7 @@ export class Library {
 
   /** @param {string} name */
   #close(name) {
-    this.copies.get(name)?.provider.destroy();
+    this.copies.get(name)?.close();
     this.copies.delete(name);
     this.#changed();
   }

@@ -10,6 +10,7 @@ Open this page in a **second window**, and type in both. A private window acts a
 
 ## Things to try
 
+- Select some words, and look at the other window.
 - Go offline, keep typing, and watch the status line.
 - Undo. It reverts *your* edits, and leaves those of others.
 - Delete this document in one window while you type in the other.

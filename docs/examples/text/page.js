@@ -1,10 +1,12 @@
 // Connects the address and the page's controls to the library.
 import { Library } from "./library.js";
+import { enter } from "./people.js";
 import { reason } from "./status.js";
 import { ask, draw, editor, element, linkTo, notify, titleField } from "./view.js";
 
 /** @type {import("./copy.js").Copy | undefined} */
 let shown;
+let leave = () => {};
 const library = new Library(import.meta.env.SERVER, () => {
   if (shown && library.copies.get(shown.name) !== shown) show(shown.status.gone === "replaced" ? shown.name : ""); // it was erased
   else draw(library, shown);
@@ -14,11 +16,16 @@ const library = new Library(import.meta.env.SERVER, () => {
 function show(name) {
   titleField.blur(); // completes a renaming while its document is still shown
   notify("");
+  const before = shown;
   try {
     shown = name ? library.open(name) : undefined;
   } catch (error) {
     shown = undefined;
     notify(`Could not open the document: ${reason(error)}`);
+  }
+  if (shown !== before) {
+    leave();
+    leave = shown ? enter(shown.awareness, element("people")) : () => {};
   }
   if (name !== addressed()) history.pushState(null, "", name ? linkTo(name) : location.pathname);
   element("sidebar").hidePopover();
