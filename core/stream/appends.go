@@ -62,8 +62,11 @@ func FirstAppend(stored []byte, skip int) int {
 
 // NextDivergence returns the first position after the given one at which the stream or one of its sources was forked, or at
 // which it was restored. Without one, it returns MaxOffset. An append ends there even if its last message is marked,
-// because the following bytes are of another append.
+// because the following bytes are of another append. In a fold, the next such position is its end.
 func (i *Info) NextDivergence(after uint64) uint64 {
+	if i.Folded && after < i.Fold.At {
+		return i.Fold.At
+	}
 	next := uint64(MaxOffset)
 	for p := i.Past; p != nil && p.To > after; p = p.Before {
 		next = p.To

@@ -23,6 +23,20 @@ func TestMarkAppend(t *testing.T) {
 	}
 }
 
+// A fold has other messages than the stream had at its positions, so the point of a fork may be inside one of them.
+func TestOffsetsInAFoldIgnoreWhereTheStreamDiverged(t *testing.T) {
+	const row = `{"headers":{"operation":"insert"}}` + messageEnd
+	size := uint64(len(row))
+	info := Info{ID: 2, Base: 105, Past: &OffsetHistory{To: 105, Incarnation: 1}, Folded: true, Fold: &Fold{At: 100 + 2*size, Size: 2 * size, ID: 3}}
+	var want string
+	for _, o := range []Offset{{Position: 100 + size, Incarnation: 3}, {Position: 100 + 2*size, Incarnation: 2}} {
+		want += `{"headers":{"operation":"insert","offset":"` + o.String() + `"}}` + messageEnd
+	}
+	if got := info.AppendWithOffsets(nil, []byte(row+row), 100, 0); string(got) != want {
+		t.Errorf("%s, want\n%s", got, want)
+	}
+}
+
 // The digest is that of the messages, and a trim erases them from it, although it lacks their marks.
 func TestDigestOfMarkedMessages(t *testing.T) {
 	for count := 2; count < 40; count++ {

@@ -10,7 +10,8 @@
 //   - every message that it does not understand;
 //   - a row's last delete, if a message that stays for one of these reasons may have written the row.
 //
-// Input and output are in stored form (stream.FrameJSON). The package does not know streams, positions or storage.
+// Input and output are in stored form (stream.FrameJSON). The output has no marks of appends (stream.MarkAppend). The package
+// does not know streams, positions or storage.
 package fold
 
 import (
@@ -89,7 +90,7 @@ func selectMessages(stored []byte, limits Limits) ([]span, error) {
 	}
 	for end := len(stored); end > 0; {
 		from := bytes.LastIndexByte(stored[:end-1], '\n') + 1
-		text := trimSeparator(stored[from:end])
+		text, _ := stream.CutMessage(stored[from:end])
 		s.visit(parse(text), span{from, from + len(text)})
 		if s.size > limits.Bytes || len(s.fields) > s.maxFields {
 			return nil, ErrTooLarge
@@ -98,11 +99,6 @@ func selectMessages(stored []byte, limits Limits) ([]span, error) {
 	}
 	slices.SortFunc(s.kept, func(a, b span) int { return a.from - b.from })
 	return s.kept, nil
-}
-
-// trimSeparator also removes the space that marks a message which is not the last of its append.
-func trimSeparator(stored []byte) []byte {
-	return bytes.TrimSuffix(stored[:max(0, len(stored)-len(separator))], []byte(" "))
 }
 
 // selection is what the messages after the current one have done. Its strings point into their text.
@@ -205,7 +201,7 @@ func (s *selection) addFields(r *row, value []byte) bool {
 // HasChange reports whether one of some complete messages changes a row. That makes their stream a State stream.
 func HasChange(stored []byte) bool {
 	for line := range bytes.Lines(stored) {
-		if parse(trimSeparator(line)).namesRow {
+		if text, _ := stream.CutMessage(line); parse(text).namesRow {
 			return true
 		}
 	}
