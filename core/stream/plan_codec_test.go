@@ -17,6 +17,11 @@ func samplePlans() []Plan {
 	}
 }
 
+// A stream without a fold keeps version 1, which earlier releases read.
+func TestPlanVersion1IsPinned(t *testing.T) {
+	golden(t, "testdata/plan.v1.hex", AppendPlan(nil, &samplePlans()[1]))
+}
+
 func TestPlansReadBack(t *testing.T) {
 	for i, want := range samplePlans() {
 		encoded := AppendPlan(nil, &want)

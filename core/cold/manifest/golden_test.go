@@ -62,6 +62,11 @@ func TestGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	compare(t, "heartbeat.v1.json", heartbeat)
+	withBuckets, err := manifest.Encode(&manifest.Heartbeat{Store: "S", Epoch: 2, Term: 4, Nonce: "N", Level: 4, Buckets: map[string]uint8{"v1": 0, "rooms": 3}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	compare(t, "heartbeat-buckets.v1.json", withBuckets)
 
 	b := openStore(t)
 	for key, content := range map[string][]byte{"heartbeat.json": heartbeat, "g00003/root.json": root, "identity.json": identity, "backups/b/r/g00003.json": part} {
