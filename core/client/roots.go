@@ -29,7 +29,7 @@ func CutRoot(path string) (base, bucket, below string, found bool) {
 // release serves those, and otherwise the one below the bucket's root.
 func streamURL(server, bucket, name string) string {
 	root, _ := bucketURLs(server, bucket)
-	if bucket != BuiltIn && bucket != "" && !hasShortURL(bucket, name) {
+	if bucket != BuiltIn && bucket != "" && !HasShortURL(bucket, name) {
 		root = rootURL(server, bucket)
 	}
 	return root + EscapeName(name)
@@ -39,7 +39,7 @@ func streamURL(server, bucket, name string) string {
 // invalid, and stays in the short form, where the server refuses it. Below the root that URL would name a stream.
 func (b *Bucket) transactionURL(key string, operations []Operation) string {
 	root, _ := bucketURLs(b.server, b.name)
-	needsRoot := func(o Operation) bool { return !hasShortURL(b.name, key+"/"+o.Stream) }
+	needsRoot := func(o Operation) bool { return !HasShortURL(b.name, key+"/"+o.Stream) }
 	if !strings.Contains(key, "/") && slices.ContainsFunc(operations, needsRoot) {
 		root = rootURL(b.server, b.name)
 	}
@@ -53,8 +53,8 @@ func rootURL(server, bucket string) string {
 // maxShortName bounds the bytes of "bucket/name" in a short URL.
 const maxShortName = 122
 
-// hasShortURL reports whether /bucket/name names the stream.
-func hasShortURL(bucket, name string) bool {
+// HasShortURL reports whether /bucket/name names a stream of a bucket other than BuiltIn.
+func HasShortURL(bucket, name string) bool {
 	_, last, _ := strings.Cut(name, "/")
 	extensions := []string{"snapshot", "retention", "bootstrap", "attrs", "append-batch", "$transaction"}
 	return len(bucket)+len("/")+len(name) <= maxShortName && name != "streams" &&

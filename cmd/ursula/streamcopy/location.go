@@ -91,6 +91,7 @@ type listing struct {
 	options            client.Options
 	bucket             *client.Bucket
 	builtIn            bool
+	inRoot             bool   // the URL is no short one
 	prefix             string // in the bucket, as it is spelled
 }
 
@@ -118,7 +119,7 @@ func (l *Location) listing(name string) (listing, error) {
 	if err != nil {
 		return listing{}, failure{err}
 	}
-	return listing{l, server, bucket, options, b, builtIn, prefix}, nil
+	return listing{l, server, bucket, options, b, builtIn, inRoot, prefix}, nil
 }
 
 // listed is a stream in a listing.
@@ -213,6 +214,8 @@ func (l *Location) confirmGone(ctx context.Context, name string, refusal error) 
 		switch {
 		case err != nil && !hasCode(err, bucketNotFound):
 			return doubt(err)
+		case err == nil && s.name == "" && !list.inRoot && !client.HasShortURL(list.bucketName, s.state.Name):
+			return failuref("this stream has no URL below /%s/: use /v1/buckets/%[1]s/stream/ in its place", list.bucketName)
 		case err == nil && s.name == "":
 			return fmt.Errorf("%v, although it is listed: %w", refusal, errChanged)
 		}
