@@ -115,8 +115,10 @@ func (f *readFlags) print(cmd *cobra.Command, s *client.Stream, batches iter.Seq
 		if err != nil {
 			return at, suggestSnapshot(cmd.Context(), s, err)
 		}
-		if b.First != first && isTrimmed(cmd.Context(), s, b.First, b.Next) {
-			usage.Warn(cmd, trimmedBefore, b.First)
+		if b.Snapshot != "" {
+			usage.Warn(cmd, snapshotInstead, b.Snapshot)
+		} else if b.First != first && isTrimmed(cmd.Context(), s, b.First, b.Next) {
+			warnOfTrim(cmd, s, b.First)
 		}
 		if err := write(cmd.OutOrStdout(), b.Data); err != nil {
 			return at, err

@@ -35,6 +35,13 @@ func newConfigured(t *testing.T, settings sameSettings) *trimming {
 	return &trimming{t, store, server.URL}
 }
 
+func (s *trimming) expectWarning(want string, args ...string) {
+	s.t.Helper()
+	if stderr, err := shell(s.t.Context(), nil, io.Discard, append(args, "--server", s.url)...); err != nil || !strings.Contains(stderr, want) {
+		s.t.Errorf("%q: %v, said %q", args, err, stderr)
+	}
+}
+
 func rows(keys ...int) (lines string) {
 	for _, key := range keys {
 		lines += fmt.Sprintf(`{"type":"t","key":"%d","headers":{"operation":"insert"}}`+"\n", key)
@@ -57,4 +64,23 @@ func TestAProducerResumesInABucketWithMessageOffsets(t *testing.T) {
 	if got := string(withoutOffsets([]byte(do(t, "", "read", "a", "--server", s.url)))); got != strings.ReplaceAll(rows(1, 2, 3, 4), "\n", ",\n") {
 		t.Errorf("the stream has %s", got)
 	}
+}
+
+func TestReadSaysWhatReplacesTrimmedData(t *testing.T) {
+	s := newConfigured(t, sameSettings{Yjs: true})
+	s.do("\x01a", "create", "doc", "--content-type", typeBinary)
+	info, _ := s.store.Head(t.Context(), "v1/doc")
+	s.do("state", "snapshot", "put", "doc", "--at", info.At(info.Tail).String())
+	s.trim("doc", info.Tail)
+	s.expectWarning("is printed in its place", "read", "doc", "--from", info.At(0).String())
+
+	s.do(rows(1, 1), "create", "rows", "--content-type", typeJSON)
+	info, _ = s.store.Head(t.Context(), "v1/rows")
+	data, _ := stored([]byte(rows(1)))
+	fold := &stream.Fold{At: info.Tail, Records: info.Records, Size: uint64(len(data))}
+	if _, err := s.store.Change(t.Context(), &stream.Command{Op: stream.OpFold, Name: info.Name, ID: info.ID, Fold: fold, Data: data}); err != nil {
+		t.Fatal(err)
+	}
+	s.trim("rows", info.Tail)
+	s.expectWarning("is compacted", "read", "rows")
 }

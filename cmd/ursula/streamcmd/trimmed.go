@@ -5,12 +5,28 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/spf13/cobra"
+
+	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
 	"ursula/core/stream"
 )
 
 // trimmedBefore is the warning about a read that asked for the start of a stream, and began at a later offset.
 const trimmedBefore = "the data before offset %s has been trimmed, and is not printed"
+
+// snapshotInstead is the warning about a read of trimmed updates in a bucket with the setting yjs.
+const snapshotInstead = "data has been trimmed, so the snapshot at offset %s is printed in its place"
+
+// warnOfTrim says what a read from the start lacks, if the stream is trimmed before an offset.
+func warnOfTrim(cmd *cobra.Command, s *client.Stream, first client.Offset) {
+	info, _ := s.Head(cmd.Context()) // if it fails, the plain warning stands
+	if at := info.Header.Get("Stream-Compacted-Offset"); at != "" {
+		usage.Warn(cmd, "the stream is compacted: of the messages before offset %s, only those that the rows need are printed", at)
+		return
+	}
+	usage.Warn(cmd, trimmedBefore, first)
+}
 
 // isTrimmed reports whether a stream had data before its earliest retained offset. later is any offset from there on.
 func isTrimmed(ctx context.Context, s *client.Stream, first, later client.Offset) bool {
