@@ -173,6 +173,43 @@ func TestRetentionKeepsLiveRows(t *testing.T) {
 	})
 }
 
+func TestKeepDaysKeepsOldRows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := open(t, small(t, faultfs.New(), Memory))
+		compacting(t, n)
+		configure(t, n, `{"keep_days":1}`)
+		fillTable(t, n, creation(table, jsonType))
+		mustAppend(t, n, addition(table, jsonType, []byte(rows(0, 10, 10)))) // too few for a fold of their own
+		time.Sleep(28 * time.Hour)
+		if info := wantStart(t, n, table, rows(10, 100, 9)+rows(0, 10, 10)); info.First != info.Tail {
+			t.Errorf("%d bytes are retained", info.Tail-info.First)
+		}
+		closeNode(t, n)
+	})
+}
+
+func TestAClientsTrimReplacesTheFoldByItsSnapshot(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, n *Node) {
+		compacting(t, n)
+		at := uint64(len(fillTable(t, n, creation(table, jsonType))))
+		if err := trim(t.Context(), n, table, at); !errors.Is(err, stream.ErrNoSnapshot) {
+			t.Errorf("a trim with only a fold: %v", err)
+		}
+		if err := errors.Join(publish(t.Context(), n, table, at, "all rows"), trim(t.Context(), n, table, at)); err != nil {
+			t.Fatal(err)
+		}
+		configure(t, n, `{"keep_bytes":100}`)
+		mustAppend(t, n, addition(table, jsonType, []byte(rows(100, 300, 0))))
+		retentionPass()
+		if _, _, err := readPage(t, n, table, store.ReadRequest{Earliest: true, Max: 1 << 20}); !errors.Is(err, stream.ErrTrimmed) {
+			t.Errorf("a new reader is not sent to the snapshot: %v", err)
+		}
+		if info, err := n.Head(t.Context(), table); err != nil || info.Fold != nil || info.First != at {
+			t.Errorf("fold %+v, first %d, %v", info.Fold, info.First, err)
+		}
+	})
+}
+
 func TestAStreamPastTheLimitStaysWhole(t *testing.T) {
 	scenario.Large(t)
 	synctest.Test(t, func(t *testing.T) {

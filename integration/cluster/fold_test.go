@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -9,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/integration/credentials"
 	"ursula/integration/harness"
 	"ursula/integration/rebuild"
 	"ursula/integration/s3server"
@@ -176,6 +179,52 @@ func TestFoldsAfterAnUpgrade(t *testing.T) {
 		if got := inSmallPages(t, wire.NewPatient(url), name); got != string(array(updates(900, 1000, 100))) {
 			t.Errorf("from %s: %.200s", url, got)
 		}
+	}
+}
+
+// TestFoldsBelongToTheirStream checks that a fold has its stream's permissions, leaves its digest alone, is made in a full bucket,
+// counts as stored, and goes with a purge.
+func TestFoldsBelongToTheirStream(t *testing.T) {
+	harness.Parallel(t)
+	const name = "/rooms/a"
+	keys := credentials.New(t)
+	ctx, ok, client := t.Context(), succeeds(t), wire.NewPatient(harness.Start(t, harness.Config{Args: keys.Flags()}).URL())
+	token := wire.Field{Name: "Authorization", Value: "Bearer " + keys.Token}
+	do := func(method, target string) wire.Reply { return ok(client.Do(ctx, method, target, nil, token)) }
+	wantUsage := func(streams, size int) {
+		t.Helper()
+		var got struct{ Streams, Bytes int }
+		if err := json.Unmarshal(do(http.MethodGet, "/rooms").Body, &got); err != nil || got.Streams != streams || got.Bytes != size {
+			t.Errorf("usage %+v, want %d streams and %d bytes: %v", got, streams, size, err)
+		}
+	}
+	history, live := array(updates(0, 1000, 100)), array(updates(900, 1000, 100))
+	do(http.MethodPut, "/rooms")
+	ok(client.Create(ctx, name, history, wire.Type("application/json"), token))
+	digest := do(http.MethodHead, name).Header.Get("Stream-Digest")
+	ok(client.Do(ctx, http.MethodPatch, "/rooms", []byte(`{"compact_state":true,"max_streams":1,"max_bytes":100}`), wire.Type("application/merge-patch+json"), token))
+	harness.Until(t, "the stream is folded", func() bool { return bytes.Equal(do(http.MethodGet, name).Body, live) })
+	wantUsage(1, len(history)+len(live))
+	if got := do(http.MethodHead, name).Header.Get("Stream-Digest"); got != digest || got == "" {
+		t.Errorf("the digest %q has become %q", digest, got)
+	}
+
+	inside := name + "?offset=" + do(http.MethodGet, name+"?max_bytes=1000").Next()
+	for _, target := range []string{name, inside} {
+		if reply, err := client.Do(ctx, http.MethodGet, target, nil); err != nil || reply.Status != http.StatusUnauthorized {
+			t.Errorf("%s without a credential: %v, %v", target, reply, err)
+		}
+	}
+	if reply, err := client.Do(ctx, http.MethodGet, name+"%00fold", nil, token); err != nil || reply.Status != http.StatusBadRequest {
+		t.Errorf("the internal name of the fold: %v, %v", reply, err)
+	}
+
+	do(http.MethodDelete, "/rooms?purge=true")
+	do(http.MethodPut, "/rooms")
+	wantUsage(0, 0)
+	ok(client.Create(ctx, name, history, wire.Type("application/json"), token))
+	if reply, err := client.Do(ctx, http.MethodGet, inside, nil, token); err != nil || reply.Status != http.StatusGone {
+		t.Errorf("inside the fold of a purged stream: %v, %v", reply, err)
 	}
 }
 
