@@ -128,6 +128,7 @@ func NewWith(o Options) *Crowd {
 		add(kind.role, times(contenders, func(i int) worker { return newContender(hire(), a, rangeProducer+1+i) })...)
 	}
 	add("pipelines", newPipeliner(hire(), false), newPipeliner(hire(), true))
+	add("folds", newCurator(hire()))
 	c.last = &plain{hire()}
 	return c
 }

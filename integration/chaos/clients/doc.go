@@ -21,6 +21,7 @@
 //
 // The other clients are the only writers of their resources, and check each answer themselves:
 // recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
+// curator (compaction by key, with retention and forks),
 // accountant (usage, quotas, purges), subscriber (pull-wake and webhooks), inbox (following a list and a
 // prefix) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
 // reported beside the history.

@@ -154,6 +154,7 @@ func Kinds() []string {
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
 		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
+		kindFold, kindTrimmedFold,
 	}
 }
 
