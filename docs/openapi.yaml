@@ -258,6 +258,8 @@ paths:
             Stream-Record-Start: { $ref: "#/components/headers/recordStart" }
             Stream-Record-Next: { $ref: "#/components/headers/recordNext" }
             Stream-Retained-Offset: { $ref: "#/components/headers/retained" }
+            Stream-Compaction: { $ref: "#/components/headers/compaction" }
+            Stream-Compacted-Offset: { $ref: "#/components/headers/compactedOffset" }
             Stream-Data-Content-Type:
               description: Type of the data in an event stream, after any base64 is decoded.
               schema: { type: string }
@@ -288,7 +290,7 @@ paths:
         "404": { $ref: "#/components/responses/missing" }
         "410":
           description: >-
-            The offset is that of a deleted stream, or of data that a restore lost, or the offset or record is no longer retained.
+            The offset is that of a deleted stream, of data that a restore lost, or inside a replaced fold, or the offset or record is no longer retained.
             `-1` gets this only from a trimmed stream that has a snapshot.
           headers:
             Stream-Retained-Offset: { $ref: "#/components/headers/retained" }
@@ -328,6 +330,8 @@ paths:
             Stream-Digest-Start:
               schema: { $ref: "#/components/schemas/offset" }
             Stream-Retained-Offset: { $ref: "#/components/headers/retained" }
+            Stream-Compaction: { $ref: "#/components/headers/compaction" }
+            Stream-Compacted-Offset: { $ref: "#/components/headers/compactedOffset" }
             Stream-Snapshot-Offset:
               description: Offset of the newest snapshot, if there is one.
               schema: { $ref: "#/components/schemas/offset" }
@@ -1397,6 +1401,12 @@ components:
     retained:
       description: The earliest offset that the stream retains. A successful read has it only with offset `-1`.
       schema: { $ref: "#/components/schemas/offset" }
+    compaction:
+      description: Whether a State stream that has been folded gets further folds. A read has it only with offset `-1`.
+      schema: { type: string, enum: [active, too-large] }
+    compactedOffset:
+      description: Where the fold of a State stream ends. A read from `-1` returns the fold, and then the messages from here on.
+      schema: { $ref: "#/components/schemas/offset" }
     snapshotOffset:
       required: true
       schema: { $ref: "#/components/schemas/offset" }
@@ -1489,6 +1499,7 @@ components:
         max_streams: *limit
         max_bytes: *limit
         public_read: { type: [boolean, "null"] }
+        compact_state: { type: [boolean, "null"] }
     attributes:
       description: What an application notes about a stream, 16 KiB at most. Other fields are dropped.
       type: object
