@@ -144,6 +144,15 @@ test("a message that a balancer sends to an older server is not appended", newer
   assert.deepEqual([ann.provider.status.presenceError.status, (await stream.head()).offset], [409, offset]);
 });
 
+test("clients see each other through every URL of a stream", newer, async (t) => {
+  const [own, name] = [new Bucket(server, { bucket: fresh(), token, backoff }), `${fresh()}/a%20b`];
+  await own.create();
+  for (const roots of [["/v1/stream/", "/v1/streams/"], [`/${own.name}/`, `/v1/buckets/${own.name}/stream/`]]) {
+    const clients = roots.map((root, i) => join(t, "yjs", server + root + name, ["ann", "ben"][i], i));
+    await Promise.all(clients.map((client) => sees(client, { ann: 0, ben: 1 })));
+  }
+});
+
 test("the documents of a bucket share one request, and each has its own people", newer, async (t) => {
   const [lists, names] = [[], [fresh(), fresh()]];
   const shared = new Bucket(server, { token, backoff, fetch: (to, init) => (hasChannel(init) && lists.push(JSON.parse(init.body).streams), fetch(to, init)) });
