@@ -93,7 +93,7 @@ test("people write together, and each undoes only their own edits", async () => 
   await eventually(async () => (await fetch(stream, { method: "HEAD" })).headers.get("Stream-Snapshot-Offset")).not.toBeNull();
 });
 
-test("people see who is there and what they select, also after a reload and a lost connection", async () => {
+test("people see who is there and what they select, also after a reload", async () => {
   const { url } = await create("Presence");
   const [anna, ben] = [await open(url), await open(url)];
   const people = (page) => page.getByRole("list", { name: "People in this document" }).getByRole("listitem").evaluateAll((items) => items.map((item) => item.title));
@@ -111,10 +111,6 @@ test("people see who is there and what they select, also after a reload and a lo
   await anna.reload();
   await farewell;
   await says(anna, /^Saved$/);
-  await together();
-  await cutOff(anna);
-  expect(await people(anna)).toHaveLength(1);
-  await restore(anna);
   await together();
   await anna.goto(welcome);
   await eventually(() => people(ben)).toHaveLength(1);

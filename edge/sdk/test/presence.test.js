@@ -95,6 +95,17 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     await Promise.all([ann, ben].map((client) => sees(client, { ann: 2, ben: 2 })));
   });
 
+  test(`${crdt}: a client says farewell after its live read has ended, as in a page that is closed`, newer, async (t) => {
+    const { url } = bucket.stream(fresh());
+    const [ann, ben] = [join(t, crdt, url, "ann", 1), join(t, crdt, url, "ben", 1)];
+    await sees(ann, { ann: 1, ben: 1 });
+    ben.intercept = (to) => (isPresence(to) ? undefined : Promise.reject(new TypeError("aborted")));
+    ben.cut();
+    await until(() => ben.provider.status.connection === "offline");
+    await ben.provider.destroy();
+    await sees(ann, { ann: 1 });
+  });
+
   test(`${crdt}: edits pass while presence hangs, is refused or is garbage, and presence recovers`, newer, async (t) => {
     const { url } = bucket.stream(fresh());
     const [ann, ben] = [join(t, crdt, url, "ann", 0), join(t, crdt, url, "ben", 0)];

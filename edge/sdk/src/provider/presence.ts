@@ -1,5 +1,5 @@
 import { pauseAfter } from "../connection.js";
-import { asError, hasStatus } from "../errors.js";
+import { asError, hasCode, hasStatus } from "../errors.js";
 import type { Channel } from "../follower.js";
 import { fromFrames, toFrames } from "../frames.js";
 import { statusIs } from "../proofs.js";
@@ -50,7 +50,7 @@ const answerMs = 100;
 const postMs = 5000;
 const farewellMs = 1000;
 
-/** Keeps a roster in an awareness channel of the document's stream. It posts only while a live read carries that channel. */
+/** Keeps a roster in an awareness channel of the document's stream. It posts states only while a live read carries that channel. */
 export class Presence implements Channel {
   offset = "-1";
   /** Why states do not arrive, or cannot be sent. */
@@ -105,7 +105,9 @@ export class Presence implements Channel {
 
   lost(reason?: unknown): void {
     if (this.#stop.signal.aborted) return;
-    [this.#listening, this.#shown, this.offset] = [false, false, "-1"];
+    [this.#listening, this.offset] = [false, "-1"];
+    // Otherwise a farewell is still due: Chromium ends the live read before `pagehide`.
+    if (hasCode(reason, "presence-unsupported")) this.#shown = false;
     this.#fail(reason);
     this.#guard(() => { this.roster.forget(); });
   }
