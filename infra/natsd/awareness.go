@@ -3,6 +3,7 @@ package natsd
 import (
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -21,6 +22,10 @@ const (
 	maxPackets     = 8192
 	maxPacketBytes = 8 << 20
 )
+
+// packetPause is the least time between two batches of packets. A batch wakes about ten goroutines on its way to another
+// server, which costs far more than its packets do. The pause is shorter than a frame of a display.
+const packetPause = 15 * time.Millisecond
 
 var (
 	_ awareness.Bus = (*Node)(nil)

@@ -93,21 +93,34 @@ func (c *client) serve(ctx context.Context, open func(context.Context) (net.Conn
 		c.changed.Mark(subject)
 	}
 	c.mu.Unlock()
+	queue, pause := c.packets.queue, time.NewTimer(0) // queue is nil during a pause
+	defer pause.Stop()
 	for {
 		select {
 		case <-c.changed.Kicked():
 			c.adjustChanged(conn)
-		case p := <-c.packets.queue:
-			if p.subject == announcements {
-				c.adjustChanged(conn)
+		case first := <-queue:
+			c.publishPacket(conn, first)
+			for range len(queue) {
+				c.publishPacket(conn, <-queue)
 			}
-			c.packets.publish(conn, p)
+			queue = nil
+			pause.Reset(packetPause)
+		case <-pause.C:
+			queue = c.packets.queue
 		case <-closed:
 			return conn.LastError()
 		case <-ctx.Done():
 			return nil
 		}
 	}
+}
+
+func (c *client) publishPacket(conn *nats.Conn, p packet) {
+	if p.subject == announcements {
+		c.adjustChanged(conn)
+	}
+	c.packets.publish(conn, p)
 }
 
 func (c *client) adjustChanged(conn *nats.Conn) {
