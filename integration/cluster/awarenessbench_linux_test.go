@@ -24,7 +24,8 @@ const (
 )
 
 // BenchmarkCursorMoves compares the CPU time and disk writes of three nodes for an awareness message and for an append,
-// including the delivery of each. The two loads have the same rate, and take turns.
+// including the delivery of each. The two loads have the same rate, and take turns with an equally long idle time.
+// The ratio "net" leaves out what the idle nodes spend.
 func BenchmarkCursorMoves(b *testing.B) {
 	c := Start(b, Config{})
 	for i := range editors {
@@ -34,21 +35,23 @@ func BenchmarkCursorMoves(b *testing.B) {
 	}
 	moveAll(b, c, false) // to warm up
 	moveAll(b, c, true)
-	var appends, moves nodeCost
+	var appends, moves, idle nodeCost
 	for b.Loop() {
 		for range cursorTurns {
 			appends.add(b, c, func() { moveAll(b, c, false) })
 			moves.add(b, c, func() { moveAll(b, c, true) })
+			idle.add(b, c, func() { harness.Sleep(b.Context(), movesEach*movePause) })
 		}
 	}
 	count := float64(b.N * cursorTurns * editors * movesEach)
 	b.ReportMetric(0, "ns/op")
-	for name, cost := range map[string]nodeCost{"append": appends, "move": moves} {
+	for name, cost := range map[string]nodeCost{"append": appends, "move": moves, "idle": idle} {
 		b.ReportMetric(cost.micros/count, "CPU-µs/"+name)
 		b.ReportMetric(cost.journal/count, "journal-B/"+name)
 		b.ReportMetric(cost.disk/count, "disk-B/"+name)
 	}
 	b.ReportMetric(moves.micros/appends.micros, "move/append")
+	b.ReportMetric((moves.micros-idle.micros)/(appends.micros-idle.micros), "net")
 }
 
 // moveAll runs one round, and returns when all readers have all messages.
