@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"ursula/core/awareness"
@@ -87,6 +88,7 @@ type awarenessHandler struct {
 	hub    *awareness.Hub
 	bodies *bodyPool
 	reads  *awarenessReader
+	public publicURL
 	errs   errorWriter
 }
 
@@ -120,7 +122,8 @@ func (h *awarenessHandler) route(w http.ResponseWriter, r *http.Request, t targe
 	case http.MethodPost:
 		return h.post(w, r, key, grant.Client)
 	case http.MethodPut:
-		return h.create(w, r, key, grant.Client)
+		t.client, t.signed = grant.Client, grant.Signed
+		return h.create(w, r, t, key)
 	}
 	if err = h.hub.Delete(r.Context(), grant.Client, key); err == nil {
 		w.WriteHeader(http.StatusNoContent)
@@ -155,21 +158,31 @@ func (h *awarenessHandler) post(w http.ResponseWriter, r *http.Request, key awar
 
 func (h *awarenessHandler) maxMessage() int64 { return min(awareness.MaxMessage, h.bodies.maxBody) }
 
-func (h *awarenessHandler) create(w http.ResponseWriter, r *http.Request, key awareness.Key, client string) error {
-	b := h.bodies.newBody(client)
+func (h *awarenessHandler) create(w http.ResponseWriter, r *http.Request, t target, key awareness.Key) error {
+	b := h.bodies.newBody(t.client)
 	defer b.release(true)
 	if err := b.read(r, 0); err != nil { // a body would be lost
 		return err
 	}
-	position, known, err := h.hub.Create(r.Context(), client, key)
+	position, known, err := h.hub.Create(r.Context(), t.client, key)
 	switch {
 	case err != nil:
 	case known:
 		writePosition(w, http.StatusOK, position)
 	default:
+		h.setLocation(w.Header(), r, t, key.Channel)
 		writePosition(w, http.StatusCreated, position)
 	}
 	return err
+}
+
+func (h *awarenessHandler) setLocation(head http.Header, r *http.Request, t target, channel string) {
+	setLocation(head, r, h.public.base(r), t)
+	separator := "?"
+	if strings.Contains(head["Location"][0], "?") {
+		separator = "&"
+	}
+	head["Location"][0] += separator + awarenessParameter + "=" + url.QueryEscape(channel)
 }
 
 func writePosition(w http.ResponseWriter, status int, position uint64) {

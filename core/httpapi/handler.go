@@ -95,7 +95,7 @@ func New(opts Options) *Handler {
 		auth: auth, server: newFollowServer(&o), buckets: o.Buckets, events: eventResponder{tracker, conns}, bodies: bodies, pages: pages, responses: responses,
 		slots: fair.New(int64(o.Followers)), listChecks: fair.New(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 	}
-	h.awareness = &awarenessHandler{auth: auth, hub: o.Awareness, bodies: bodies, errs: errs, reads: &awarenessReader{
+	h.awareness = &awarenessHandler{auth: auth, hub: o.Awareness, bodies: bodies, public: public, errs: errs, reads: &awarenessReader{
 		hub: o.Awareness, admitLive: h.reads.admitLive, events: h.follows.events, responses: responses, cursors: cursors,
 		longPoll: o.LongPoll, heartbeat: o.Heartbeat,
 	}}

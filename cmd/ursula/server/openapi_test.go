@@ -27,6 +27,7 @@ func TestTheServerIsAsDescribed(t *testing.T) {
 		d.attributes()
 		d.conditions()
 		d.snapshots()
+		d.awareness()
 	}
 	d.transactions()
 	d.records()
@@ -64,6 +65,21 @@ func (d *described) buckets() {
 	d.send("deleteBucket", docs, 204)
 	d.send("deleteBucket", none, 404)
 	d.send("createBucket", docs, 201)
+}
+
+func (d *described) awareness() {
+	d.t.Helper()
+	channel := request{path: at("cursors"), query: map[string]string{"awareness": "pointer"}}
+	d.send("readStream", channel, 404)
+	d.send("createStream", request{path: at("cursors"), kind: inText}, 201)
+	if head, _ := d.send("createStream", channel, 201); !strings.HasSuffix(head.Get("Location"), "/cursors?awareness=pointer") {
+		d.t.Errorf("the channel is at %q", head.Get("Location"))
+	}
+	d.send("appendToStream", request{path: channel.path, query: channel.query, kind: inText, body: "here"}, 204)
+	d.send("readStream", channel, 200)
+	d.send("describeStream", channel, 200)
+	d.send("deleteStream", channel, 204)
+	d.send("deleteStream", channel, 404)
 }
 
 // transactions appends to streams of an affinity key.
