@@ -43,12 +43,12 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			step(from.program, 2)
 			step(from.program, 1)
 			step(current, 3)
-			awaitVerdict(t, c.Node(3), fmt.Sprintf("feature version %d; version 3 waits for nodes that are down or not upgraded: 1, 2\n", from.version))
+			awaitVerdict(t, c.Node(3), fmt.Sprintf("feature version %d; version 4 waits for nodes that are down or not upgraded: 1, 2\n", from.version))
 			step(current, 2)
 			c.Node(1).Kill()
 			awaitConditional(t, c.Node(3), from.conditional)
 			step(current, 1)
-			awaitVerdict(t, c.Node(1), `"feature_version": 3`, "--json")
+			awaitVerdict(t, c.Node(1), `"feature_version": 4`, "--json")
 			awaitConditional(t, c.Node(3), http.StatusPreconditionFailed)
 			measure(t, writers, 3)
 			for _, w := range writers {
@@ -59,7 +59,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			for _, node := range c.Nodes() {
 				node.Kill()
 				node.WithBinary(from.program).Relaunch()
-				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 5") {
+				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 6") {
 					t.Errorf("release %s on the directory of node %d: exit status %d\n%s", from.name, node.ID, status, node.LastOutput())
 				}
 			}

@@ -12,7 +12,7 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestEarlierEdgesServeStoredIdentities puts an edge of each release in front of a cluster at feature version 3, which does not wait
+// TestEarlierEdgesServeStoredIdentities puts an edge of each release in front of a cluster whose feature version does not wait
 // for edges. Their reader of the manifest is also that of the Lambda function.
 func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 	harness.Parallel(t)
