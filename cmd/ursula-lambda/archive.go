@@ -91,8 +91,8 @@ func (a *lazyArchive) Read(ctx context.Context, name stream.Name, request store.
 	return r.Read(ctx, name, request)
 }
 
-// Of implements httpapi.Settings. Only writes use it, and the function forwards those.
-func (*lazyArchive) Of(string) namespace.Settings { return namespace.Settings{} }
+// Cached implements httpapi.Settings.
+func (*lazyArchive) Cached(string) (namespace.Settings, bool) { return namespace.Settings{}, false }
 
 // Find implements httpapi.Settings. Where the archive cannot tell, another server has to answer.
 func (a *lazyArchive) Find(ctx context.Context, name stream.Name) (s namespace.Settings, err error) {

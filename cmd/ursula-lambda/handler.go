@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi"
@@ -13,6 +14,7 @@ import (
 	"ursula/core/httpapi/access/guard"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/core/stream/message"
 	"ursula/edge/lambda"
 	"ursula/edge/proxy"
 )
@@ -114,7 +116,7 @@ func isPage(r *http.Request) bool {
 }
 
 // isStreamed reports whether Lambda streams all of a response. JSON as lines has no length before it is written, but is shorter than its part of
-// the stream.
+// the stream, unless its messages get offsets.
 func isStreamed(response *http.Response) bool {
 	length := response.ContentLength
 	if length < 0 {
@@ -125,6 +127,9 @@ func isStreamed(response *http.Response) bool {
 			from, _ = from.AsLegacy()
 		}
 		length = int64(next.Position) - int64(from.Position)
+		if strings.Contains(strings.Join(response.Header.Values("Stream-Extensions"), ","), httpapi.TokenOffsets) {
+			length *= message.MaxGrowth
+		}
 	}
 	return length <= maxStreamed
 }

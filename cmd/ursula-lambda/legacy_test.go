@@ -19,3 +19,15 @@ func TestTheLengthOfAPageWithLegacyOffsets(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLengthOfAPageWithMessageOffsets(t *testing.T) {
+	for extensions, want := range map[string]bool{"": true, "other, message-offsets-v1": false} {
+		response := &http.Response{
+			ContentLength: -1, Request: httptest.NewRequest(http.MethodGet, "/v1/stream/a", nil),
+			Header: http.Header{"Stream-Next-Offset": {fmt.Sprintf("%016d_%016d", maxStreamed/2, 7)}, "Stream-Extensions": {extensions}},
+		}
+		if isStreamed(response) != want {
+			t.Errorf("with the extensions %q: streamed is %v", extensions, !want)
+		}
+	}
+}

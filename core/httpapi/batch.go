@@ -133,11 +133,13 @@ func (b *body) unframe(ctx context.Context, name stream.Name, isJSON bool) ([]*f
 	results := make([]*frameResult, len(frames))
 	for i, frame := range frames {
 		results[i] = &frameResult{}
-		if !isJSON {
+		if from := len(data); !isJSON {
 			data = append(data, frame...)
-		} else if data, err = b.pool.frameAppend(name, data, frame, false); err != nil {
+		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
 			results[i].refuse(err)
 			continue
+		} else if data, err = b.markAppend(ctx, name, data, from); err != nil {
+			return nil, err
 		}
 		results[i].end = len(data)
 	}

@@ -193,7 +193,10 @@ func (b *body) frameJSON(ctx context.Context, name stream.Name, allowEmpty bool)
 			return err
 		}
 	}
-	framed, err := b.pool.frameAppend(name, b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
+	framed, err := stream.FrameJSON(b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
+	if err == nil {
+		framed, err = b.markAppend(ctx, name, framed, 0)
+	}
 	if err != nil {
 		return err
 	}

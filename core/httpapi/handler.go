@@ -49,7 +49,7 @@ type Handler struct {
 // New returns a handler. Call Drain before the program exits, so that open requests finish and live reads end cleanly.
 func New(opts Options) *Handler {
 	o := opts.withDefaults()
-	o.Reader, o.Present = configuredReader{o.Reader, o.Settings, true}, configuredReader{o.Present, o.Settings, false}
+	o.Reader, o.Present = configuredReader{o.Reader, o.Settings, o.Present}, configuredReader{o.Present, o.Settings, nil}
 	var (
 		tracker   = newRequestTracker(o.Tails)
 		auth      = authorizer{o.Access}

@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream/message"
 )
 
-// tokenOffsets is a value of the Stream-Extensions header. It tells a client that the server has set headers.offset.
-const tokenOffsets = "message-offsets-v1"
+// TokenOffsets is a value of the Stream-Extensions header. It tells a client that the server has set headers.offset.
+const TokenOffsets = "message-offsets-v1"
 
 // withOffsets is the memory that a response needs for each stored byte if it adds offsets: the byte, and its converted form.
 const withOffsets = 1 + message.MaxGrowth
@@ -68,13 +68,19 @@ func served(page *store.Page, stored []byte) []byte {
 	return page.WithOffsets(make([]byte, 0, len(stored)+len(stored)/2), stored, page.From)
 }
 
-// frameAppend is stream.FrameJSON for one append to a stream. It marks the append if readers of the bucket get offsets.
-func (p *bodyPool) frameAppend(name stream.Name, dst, body []byte, allowEmpty bool) ([]byte, error) {
-	framed, err := stream.FrameJSON(dst, body, allowEmpty)
-	if err == nil && p.settings.Of(name.Bucket()).MessageOffsets {
-		framed = stream.MarkAppend(framed, len(dst))
+// markAppend is stream.MarkAppend if readers of the stream's bucket get offsets.
+func (b *body) markAppend(ctx context.Context, name stream.Name, data []byte, from int) (_ []byte, err error) {
+	settings, cached := b.pool.settings.Cached(name.Bucket())
+	if !cached && stream.NeedsMarks(data[from:]) {
+		if b.mem.noWait {
+			return data, errWouldBlock
+		}
+		settings, err = b.pool.settings.Find(ctx, name)
 	}
-	return framed, err
+	if settings.MessageOffsets {
+		data = stream.MarkAppend(data, from)
+	}
+	return data, err
 }
 
 // growth returns the most bytes that a reader gets for one stored byte.

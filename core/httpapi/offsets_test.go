@@ -24,10 +24,16 @@ import (
 // sameSettings gives every bucket the same settings.
 type sameSettings struct {
 	atomic.Pointer[namespace.Settings]
-	err error
+	err      error
+	uncached bool
 }
 
-func (s *sameSettings) Of(string) namespace.Settings { return *s.Load() }
+func (s *sameSettings) Cached(string) (namespace.Settings, bool) {
+	if s.uncached {
+		return namespace.Settings{}, false
+	}
+	return *s.Load(), true
+}
 
 func (s *sameSettings) Find(context.Context, stream.Name) (namespace.Settings, error) {
 	return *s.Load(), s.err
@@ -188,7 +194,7 @@ func TestMessagesBeforeAndAfterTheSetting(t *testing.T) {
 	settings.Store(&namespace.Settings{MessageOffsets: true})
 	middle := offset(uint64(len(change("a", "") + messageEnd)))
 	r := s.do("GET", "s", "", "If-None-Match", before.header.Get("Etag"))
-	s.expect(r, http.StatusOK, hStreamExtensions, tokenRecords+", "+tokenOffsets)
+	s.expect(r, http.StatusOK, hStreamExtensions, tokenRecords+", "+TokenOffsets)
 	if !slices.Equal(elements(t, r.body), []string{change("a", middle), change("b", end)}) {
 		t.Errorf("older messages: %s", r.body)
 	}
@@ -245,5 +251,19 @@ func TestEachAppendOfABatchOrTransactionHasItsOffset(t *testing.T) {
 	}
 	if got := elements(t, s.do("GET", "/team/k/s", "").body); !slices.Equal(got, want) {
 		t.Errorf("%q, want\n%q", got, want)
+	}
+}
+
+func TestAnAppendLooksUpSettingsThatAreNotCached(t *testing.T) {
+	s, settings := serveWith(t, namespace.Settings{MessageOffsets: true}, nil)
+	settings.uncached = true
+	s.create("s", "application/json", "")
+	settings.err = store.ErrUnavailable
+	s.expect(s.do("POST", "s", array(change("a", ""), change("b", "")), "Content-Type", "application/json"), http.StatusServiceUnavailable)
+	s.expect(s.do("POST", "s", "[1,2]", "Content-Type", "application/json"), http.StatusNoContent)
+	settings.err = nil
+	end := s.do("POST", "s", array(change("c", ""), change("d", "")), "Content-Type", "application/json").header.Get(hStreamNextOffset)
+	if got, want := s.do("GET", "s", "").body, "[1,\n2,\n"+change("c", end)+",\n"+change("d", end)+"]"; got != want {
+		t.Errorf("%s, want %s", got, want)
 	}
 }

@@ -240,7 +240,7 @@ func describeStart(head http.Header, page *store.Page, q *query) {
 		setSnapshot(head, &page.Info)
 	}
 	if page.Offsets {
-		advertise(head, tokenOffsets)
+		advertise(head, TokenOffsets)
 	}
 }
 

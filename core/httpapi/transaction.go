@@ -91,7 +91,7 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 			err = a.auth.allowed(r, access.Append, c.Appends[i].Name)
 		}
 		if err == nil {
-			c.Data, err = operations[i].store(b.pool, c.Name, c.Data)
+			c.Data, err = operations[i].store(r.Context(), b, c.Appends[i].Name, c.Data)
 		}
 		if err != nil {
 			return fmt.Errorf("operation %d: %w", i, err)
@@ -224,9 +224,13 @@ func (o *transactionAppend) check() error {
 }
 
 // store appends the payload to dst, converted to the form in which the stream stores it.
-func (o *transactionAppend) store(bodies *bodyPool, name stream.Name, dst []byte) ([]byte, error) {
-	if stream.IsJSON(o.ContentType) {
-		return bodies.frameAppend(name, dst, o.Payload, false)
+func (o *transactionAppend) store(ctx context.Context, b *body, name stream.Name, dst []byte) ([]byte, error) {
+	if !stream.IsJSON(o.ContentType) {
+		return append(dst, o.Payload...), nil
 	}
-	return append(dst, o.Payload...), nil
+	framed, err := stream.FrameJSON(dst, o.Payload, false)
+	if err != nil {
+		return framed, err
+	}
+	return b.markAppend(ctx, name, framed, len(dst))
 }

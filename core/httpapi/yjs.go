@@ -88,7 +88,7 @@ const documentTries = 5
 // readDocument corrects the result of a read in a bucket with the setting yjs. The provider decodes each response alone, so a
 // page ends between two appends. It handles no trim, so it gets the snapshot in place of trimmed updates. The returned page may
 // come with an error.
-func readDocument(ctx context.Context, from store.Reader, name stream.Name, r store.ReadRequest, page *store.Page, err error) (*store.Page, error) {
+func (c configuredReader) readDocument(ctx context.Context, name stream.Name, r store.ReadRequest, page *store.Page, err error) (*store.Page, error) {
 	if err == nil && r.Earliest && page.From > 0 { // trimmed without a snapshot, before the bucket had the setting
 		return page, stream.ErrTrimmed
 	}
@@ -96,7 +96,7 @@ func readDocument(ctx context.Context, from store.Reader, name stream.Name, r st
 		if tries == documentTries {
 			return nil, fmt.Errorf("%w: the document's snapshot keeps changing", store.ErrUnavailable)
 		}
-		info, failed := from.Head(ctx, name)
+		info, failed := c.Head(ctx, name)
 		switch {
 		case failed != nil:
 			return nil, failed
@@ -105,7 +105,7 @@ func readDocument(ctx context.Context, from store.Reader, name stream.Name, r st
 		case !r.Earliest && info.Check(r.From) != nil:
 			return nil, stream.ErrForeignOffset
 		}
-		page, err = readWithSnapshot(ctx, from, &info, r)
+		page, err = c.readWithSnapshot(ctx, &info, r)
 	}
 	if err != nil {
 		return nil, err
@@ -114,15 +114,18 @@ func readDocument(ctx context.Context, from store.Reader, name stream.Name, r st
 }
 
 // readWithSnapshot returns the updates after a document's snapshot, preceded by the snapshot as one lib0 frame.
-func readWithSnapshot(ctx context.Context, from store.Reader, info *stream.Info, r store.ReadRequest) (*store.Page, error) {
-	snapshot, err := snapshotPage(ctx, from, info)
+func (c configuredReader) readWithSnapshot(ctx context.Context, info *stream.Info, r store.ReadRequest) (*store.Page, error) {
+	snapshot, err := snapshotPage(ctx, c.Reader, info)
+	if errors.Is(err, errNoSnapshot) { // an edge finds the previous one in the object store until the next checkpoint
+		snapshot, err = snapshotPage(ctx, c.snapshots, info)
+	}
 	if err != nil {
 		return nil, err
 	}
 	header := binary.AppendUvarint(nil, snapshot.Len())
 	r.From, r.Earliest = info.At(info.Snapshot.At), false
 	r.Max -= min(r.Max-1, uint64(len(header))+snapshot.Len())
-	page, err := from.Read(ctx, info.Name, r)
+	page, err := c.Reader.Read(ctx, info.Name, r)
 	if err == nil && page.Info.ID != info.ID { // the offset of position 0, or of inherited bytes, also fits a recreated stream
 		page.Release()
 		err = errNoSnapshot
@@ -138,7 +141,11 @@ func readWithSnapshot(ctx context.Context, from store.Reader, info *stream.Info,
 
 // mayBeToDocument reports whether the setting yjs would change an append (see appendToDocument).
 func mayBeToDocument(r *http.Request, c *stream.Command) bool {
-	return c.Producer.ID != "" && (c.Close || isProviderID(c.Name, c.Producer.ID)) && namespace.IsDocument(r.Header.Get("Content-Type"))
+	if c.Producer.ID == "" || !c.Close && !isProviderID(c.Name, c.Producer.ID) {
+		return false
+	}
+	contentType := r.Header.Get("Content-Type")
+	return contentType == "" || namespace.IsDocument(contentType) // a close without data needs none
 }
 
 // isProviderID reports whether a producer's id is what the provider uses for a stream: the document's id, which ends the

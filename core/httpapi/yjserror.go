@@ -24,7 +24,7 @@ func markDocumentError(settings Settings, r *http.Request, err error) error {
 	if invalid != nil || t.name == "" || t.part != "" {
 		return err
 	}
-	found := settings.Of(t.bucket)
+	found, _ := settings.Cached(t.bucket)
 	if r.Method != http.MethodPost && (errors.Is(err, stream.ErrNotFound) || errors.Is(err, errNoSnapshot) || isTrimmed(err)) {
 		if current, failed := settings.Find(r.Context(), t.name); failed == nil {
 			found = current

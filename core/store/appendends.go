@@ -17,11 +17,11 @@ type AppendEnds interface {
 
 // UseOffsets prepares a page of a JSON stream for stream.Info.AppendWithOffsets. The page then ends between two appends, because
 // a client that resumed at the offset of a message would skip the rest of its append. Only a client's own limit can end the
-// page earlier, and is lowered so that it also holds with the offsets.
+// page earlier. That limit, and the server's for a catch-up read, are lowered so that they also hold with the offsets.
 func (p *Page) UseOffsets(ctx context.Context, r ReadRequest) (err error) {
 	p.Offsets = true
 	next := p.Next
-	if limit := max(r.Max/message.MaxGrowth, 1); r.Limited && next-p.From > limit {
+	if limit := max(r.Max/message.MaxGrowth, 1); (r.Limited || !r.Live) && next-p.From > limit {
 		if next, err = p.messageEnd(ctx, p.From+limit); err != nil {
 			return err
 		}

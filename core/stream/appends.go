@@ -15,14 +15,17 @@ import (
 // so a page with marks is still a JSON array.
 const continuedEnd = " " + messageEnd
 
-// MarkAppend marks the stored messages in data[from:] as one append, and returns the extended data. It leaves an append
-// unchanged if that cannot have a State message.
+// NeedsMarks reports whether an append has several stored messages, and may have a State message.
+func NeedsMarks(stored []byte) bool {
+	return bytes.IndexByte(stored, '\n') < len(stored)-1 && (bytes.Contains(stored, []byte(`"headers"`)) || bytes.Contains(stored, []byte(`\u00`)))
+}
+
+// MarkAppend marks the stored messages in data[from:] as one append if it NeedsMarks, and returns the extended data.
 func MarkAppend(data []byte, from int) []byte {
-	marks := int(CountRecords(data[from:])) - 1
-	if marks < 1 || !bytes.Contains(data[from:], []byte(`"headers"`)) && !bytes.Contains(data[from:], []byte(`\u00`)) {
+	if !NeedsMarks(data[from:]) {
 		return data
 	}
-	end := len(data)
+	end, marks := len(data), int(CountRecords(data[from:]))-1
 	data = slices.Grow(data, marks)[:end+marks]
 	for ; marks > 0; marks-- { // move the messages to the right, each with the separator before it
 		start := bytes.LastIndexByte(data[:end-1], '\n') + 1 - len(messageEnd)

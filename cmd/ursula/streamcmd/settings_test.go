@@ -19,7 +19,7 @@ import (
 // sameSettings are those of every bucket.
 type sameSettings namespace.Settings
 
-func (s sameSettings) Of(string) namespace.Settings { return namespace.Settings(s) }
+func (s sameSettings) Cached(string) (namespace.Settings, bool) { return namespace.Settings(s), true }
 
 func (s sameSettings) Find(context.Context, stream.Name) (namespace.Settings, error) {
 	return namespace.Settings(s), nil

@@ -80,7 +80,7 @@ func (s *site) use(store *httpapitest.Store) {
 }
 
 // Of implements httpapi.Settings.
-func (s *site) Of(string) namespace.Settings { return s.settings }
+func (s *site) Cached(string) (namespace.Settings, bool) { return s.settings, true }
 
 // Find implements httpapi.Settings.
 func (s *site) Find(context.Context, stream.Name) (namespace.Settings, error) { return s.settings, nil }

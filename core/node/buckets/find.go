@@ -8,14 +8,21 @@ import (
 	"ursula/core/stream"
 )
 
-// Find returns the settings of a stream's bucket, for requests that must not miss them. Unlike Of, it asks for them if the
-// node has just started, or has not heard of the bucket yet. A missing bucket has no settings.
+// Cached is Of, and reports false if the result may lack a setting of stream.ApplicationsLevel: the node has just started, or
+// has not heard of the bucket yet.
+func (p *Policy) Cached(bucket string) (namespace.Settings, bool) {
+	known := p.known.Load().buckets
+	b, ok := known[bucket]
+	return b.Settings, ok || bucket == stream.DefaultBucket && known != nil || p.o.Groups.Level() < stream.ApplicationsLevel
+}
+
+// Find returns the settings of a stream's bucket, for requests that must not miss them. It asks for them if they are not
+// Cached. A missing bucket has no settings.
 func (p *Policy) Find(ctx context.Context, name stream.Name) (namespace.Settings, error) {
-	known, builtIn := p.known.Load().buckets, name.Bucket() == stream.DefaultBucket
-	if b, ok := known[name.Bucket()]; ok || builtIn && known != nil || p.o.Groups.Level() < stream.ApplicationsLevel {
-		return b.Settings, nil
+	if settings, ok := p.Cached(name.Bucket()); ok {
+		return settings, nil
 	}
-	if g := p.o.Groups.At(p.o.Groups.CurrentGroup(name)); builtIn && g.Remote == nil && !markedConfigured(g) {
+	if g := p.o.Groups.At(p.o.Groups.CurrentGroup(name)); name.Bucket() == stream.DefaultBucket && g.Remote == nil && !markedConfigured(g) {
 		return namespace.Settings{}, nil
 	}
 	b, err := p.o.Service().Get(ctx, name.Bucket())
