@@ -77,8 +77,11 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 	return p
 }
 
+// releasedVersion is the feature version of the last release.
+const releasedVersion = 2
+
 // NewSwarmPlan is NewPlan for the exploration of seeds. Every third seed has five nodes, a shared store and
-// edges, and some clusters begin with the previous feature version.
+// edges, and some clusters begin with the feature version of the last release.
 func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	p := NewPlan(seed, length)
 	r := p.Rand("swarm")
@@ -87,7 +90,7 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	}
 	p.Config.Hot.Bytes *= 4 // a burst of large appends must fit, or the server rightly refuses some
 	if p.Nodes > 1 && r.IntN(4) == 0 {
-		p.FeatureVersion = stream.Level - 1
+		p.FeatureVersion = releasedVersion
 	}
 	if p.Edges > 0 && r.IntN(2) == 0 { // edges serve from checkpoints, so short-lived streams must get into one
 		p.Config.Cold.Interval = time.Second

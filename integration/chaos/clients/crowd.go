@@ -117,6 +117,7 @@ func NewWith(o Options) *Crowd {
 		}
 	}
 	add("inbox", newInbox(hire()))
+	add("applications", newAgent(hire()), newEditor(hire()))
 	for range o.Owners {
 		c.workers = append(c.workers, newCrowdOwner(hire()))
 	}

@@ -152,6 +152,7 @@ func Kinds() []string {
 		kindProducer, kindRange, kindConditional, kindUnmet, kindBatch, kindTransaction, kindFork, kindCopy, kindForkedDelete,
 		kindExpiry, kindSSE, kindLongPoll, kindListing, kindSnapshot, kindAttributes, kindBucketCreate, kindBucketDelete,
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
+		kindMessageOffsets, kindYjs, kindTrimmedYjs,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
 		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
 		kindFold, kindTrimmedFold,
