@@ -204,15 +204,17 @@ paths:
       parameters: &readStreamParameters
         - name: offset
           in: query
-          description: A `Stream-Next-Offset`, `-1` for the earliest retained message, or `now` for the tail.
+          description: >-
+            A `Stream-Next-Offset`, `-1` for the earliest retained message, or `now` for the tail. `snapshot` redirects to the
+            stream's snapshot, which is at its offset with the suffix `_snapshot`.
           schema:
             type: string
             default: "-1"
-            pattern: ^(-1|now|[0-9]{16}_[0-9]{16})$
+            pattern: ^(-1|now|snapshot|[0-9]{16}_[0-9]{16}(_snapshot)?)$
         - name: live
           in: query
-          description: Wait for the next data (`long-poll`), or get all that comes as Server-Sent Events (`sse`). It needs an offset.
-          schema: { type: string, enum: [long-poll, sse] }
+          description: Wait for the next data (`long-poll`), or get all that comes as Server-Sent Events (`sse`). Both need an offset. `false` is the default.
+          schema: { type: string, enum: [long-poll, sse, "false"] }
         - name: timeout_ms
           in: query
           description: Most milliseconds that a long-poll waits. The server's own timeout also applies.
@@ -245,8 +247,13 @@ paths:
         - $ref: "#/components/parameters/ifNoneMatch"
       responses: &readStreamResponses
         "200":
-          description: Data from the offset on. It is complete if `Stream-Up-To-Date` is there; otherwise read on at `Stream-Next-Offset`.
+          description: >-
+            Data from the offset on. It is complete if `Stream-Up-To-Date` is there; otherwise read on at `Stream-Next-Offset`.
+            In a bucket with `message_offsets`, State messages have `headers.offset`, and `Stream-Extensions` has `message-offsets-v1`.
           headers:
+            Stream-Snapshot-Offset:
+              description: The body is the snapshot at this offset, or in a bucket with `yjs` begins with it in place of trimmed updates.
+              schema: { $ref: "#/components/schemas/offset" }
             Stream-Next-Offset:
               description: Offset after the last byte of the response. An event stream has it in its control events.
               schema: { $ref: "#/components/schemas/offset" }
@@ -286,6 +293,13 @@ paths:
             Stream-Cursor: { $ref: "#/components/headers/cursor" }
         "304":
           description: The client has this page already.
+        "307":
+          description: The answer to `offset=snapshot`.
+          headers:
+            Location:
+              description: A query with the snapshot's offset, or with `-1` if the stream has none.
+              required: true
+              schema: { type: string }
         "400": { $ref: "#/components/responses/invalid" }
         "404": { $ref: "#/components/responses/missing" }
         "410":
@@ -1381,7 +1395,9 @@ components:
       description: When the stream was created, with milliseconds. A restore keeps it, and a copy has its own.
       schema: { type: string, format: date-time }
     ignored:
-      description: Headers of the request that have an effect only when a stream is created.
+      description: >-
+        Headers of the request that had no effect: those that apply only when a stream is created, `Write-Fence`, and a producer's
+        `Stream-Closed` in a bucket with `yjs`.
       schema: { type: string }
     ignoredParameters:
       description: Query parameters of the request that have an effect only on reads.
@@ -1498,8 +1514,10 @@ components:
         keep_days: *limit
         max_streams: *limit
         max_bytes: *limit
-        public_read: { type: [boolean, "null"] }
-        compact_state: { type: [boolean, "null"] }
+        public_read: &switch { type: [boolean, "null"] }
+        message_offsets: *switch
+        compact_state: *switch
+        yjs: *switch
     attributes:
       description: What an application notes about a stream, 16 KiB at most. Other fields are dropped.
       type: object
