@@ -35,6 +35,8 @@ func lies() []lie {
 		{`POST .*/sequenced$`, `^409`, "204", "want status 409"},
 		{`GET .*/sequenced-fork/`, `\]`, ",0]", "want the numbers below"},
 		{`GET .*/pipelined/`, `^200 0\n1\n`, "200 1\n0\n", "pipelined append"},
+		{`GET .*/awareness/document\?offset`, `^200 `, "200 1\n", "awareness has changed its document"},
+		{request: `GET .*live=sse.*&awareness=`, surprise: "the awareness reader"},
 		{`GET .*/dated/`, `^404`, "200", "want status 404"},
 		{`GET .*/account-\d+$`, `"appends_total":`, `"appends_total":1`, "the usage is"},
 		{`PUT .*/account-\d+/4$`, `^429`, "201", "reached max_streams"},

@@ -130,6 +130,7 @@ func NewWith(o Options) *Crowd {
 	}
 	add("pipelines", newPipeliner(hire(), false), newPipeliner(hire(), true))
 	add("folds", newCurator(hire()))
+	add("awareness", newMover(hire()))
 	c.last = &plain{hire()}
 	return c
 }

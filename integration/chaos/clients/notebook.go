@@ -128,6 +128,7 @@ const (
 	kindTrimmedFork  = "fork during a trim"
 	kindSeq          = "append with Stream-Seq"
 	kindStaleSeq     = "refused stale Stream-Seq"
+	kindAwareness    = "awareness"
 	kindPipeline     = "pipeline"
 	kindSeqPipeline  = "pipeline of a producer"
 	kindSubOffset    = "fork at a sub-offset"
@@ -155,7 +156,7 @@ func Kinds() []string {
 		kindMessageOffsets, kindYjs, kindTrimmedYjs,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
 		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
-		kindFold, kindTrimmedFold,
+		kindFold, kindTrimmedFold, kindAwareness,
 	}
 }
 
