@@ -35,6 +35,7 @@ paths:
       tags: [streams]
       summary: Create a stream, or a fork of another one
       parameters: &createStreamParameters
+        - $ref: "#/components/parameters/awareness"
         - $ref: "#/components/parameters/ifNoneMatch"
         - $ref: "#/components/parameters/close"
         - name: Stream-TTL
@@ -110,6 +111,7 @@ paths:
       summary: Append to a stream, close it, or both
       description: An append with producer headers may be repeated. It is written once.
       parameters: &appendToStreamParameters
+        - $ref: "#/components/parameters/awareness"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/identityMatch"
         - $ref: "#/components/parameters/close"
@@ -202,6 +204,7 @@ paths:
       tags: [streams]
       summary: Read a stream from an offset on, and follow it
       parameters: &readStreamParameters
+        - $ref: "#/components/parameters/awareness"
         - name: offset
           in: query
           description: >-
@@ -320,6 +323,7 @@ paths:
       tags: [streams]
       summary: Ask for the tail, the content type and the expiry of a stream
       parameters: &describeStreamParameters
+        - $ref: "#/components/parameters/awareness"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatch"
       responses: &describeStreamResponses
@@ -360,6 +364,7 @@ paths:
       tags: [streams]
       summary: Delete a stream
       parameters: &deleteStreamParameters
+        - $ref: "#/components/parameters/awareness"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/identityMatch"
       responses: &deleteStreamResponses
@@ -960,6 +965,11 @@ paths:
                       stream_id:
                         description: The name as in a listing, without percent-encoding.
                         type: string
+                      awareness:
+                        description: Follows this awareness channel instead of the stream. `offset` then defaults to `now`.
+                        type: string
+                        minLength: 1
+                        maxLength: 64
                       offset:
                         description: An offset of the stream, `-1` or `now`.
                         type: [string, "null"]
@@ -970,7 +980,7 @@ paths:
             Events whose data is a JSON object with `stream_id`. `data` has `next_offset`, may have `content_type`, `up_to_date` and
             `closed`, and has the bytes, if any, in `messages`, `text` or `base64`. `error` ends one stream, and has the
             `status`, `code` and `detail` of a GET, and after a 410 `next_offset`. `delayed` has the same for a read that the
-            server repeats.
+            server repeats. `awareness` has `awareness`, `next_offset` and, except in the first of a channel, one message in `base64`.
           content:
             text/event-stream:
               schema: { type: string }
@@ -1306,6 +1316,15 @@ components:
       scheme: bearer
 
   parameters:
+    awareness:
+      name: awareness
+      in: query
+      description: |
+        Addresses the stream's awareness channel of this name, with the stream's permissions, and never changes the stream.
+        POST sends one message of at most 64 KiB and any content type (204). GET and HEAD work as on a binary stream, from any offset.
+        PUT, without a body, gets 201, or 200 for a known channel. DELETE drops the retained messages, or gets 404 for an unknown channel.
+        Messages are kept only in memory, and may be lost. Responses have `awareness-v1` in `Stream-Extensions`, and are never cached.
+      schema: { type: string, minLength: 1, maxLength: 64 }
     ifMatch:
       name: If-Match
       in: header
@@ -1504,6 +1523,12 @@ components:
         detail:
           description: A sentence for people. It may change.
           type: string
+        error:
+          description: For Yjs clients, on awareness channels and on streams of a bucket with `yjs`. Errors of subscriptions have their own codes here.
+          type: object
+          properties:
+            code: { type: string }
+            message: { type: string }
     bucketSettings:
       description: What a bucket wants of its streams. `null` removes a setting. docs/use/extensions.md has their meaning.
       type: object
