@@ -26,7 +26,7 @@ func newFollowServer(o *Options) *follow.Server {
 	return follow.New(follow.Options{
 		Feed: o.Changes, Reader: o.Reader, Present: o.Present, Lister: o.Buckets, Awareness: o.Awareness, Heartbeat: o.Heartbeat,
 		Explain: func(name stream.Name, err error) follow.Problem {
-			if errors.Is(err, access.ErrHidden) {
+			if errors.Is(err, access.ErrHidden) || isUnknownToEarlierNode(name, err, o.Level) {
 				err = stream.ErrNotFound
 			}
 			p := problemOf(err)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -54,6 +55,12 @@ func checkDepth(name stream.Name, level func() uint64) error {
 		return errDeepTooEarly
 	}
 	return nil
+}
+
+// isUnknownToEarlierNode reports whether a node of an earlier release has refused a read of a deep name, because it
+// looks for that name in another group. No such stream can exist while that node is a member.
+func isUnknownToEarlierNode(name stream.Name, err error, level func() uint64) bool {
+	return errors.Is(err, stream.ErrMoved) && checkDepth(name, level) != nil
 }
 
 // checkLevel refuses a URL that not all members of the cluster can serve. Subscription requests are passed on with

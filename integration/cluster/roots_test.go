@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -38,6 +39,22 @@ func answers(t *testing.T, url, method, path, body string, status int, text stri
 	return reply
 }
 
+// claimWake claims a subscription that has a wake. It returns the body and the token of an ack, and the whole claim.
+func claimWake(t *testing.T, url, subscription string) (ack string, token wire.Field, claimed string) {
+	t.Helper()
+	var claim struct {
+		WakeID     string `json:"wake_id"`
+		Generation int
+		Token      string
+	}
+	reply := answers(t, url, "POST", subscription+"/claim", `{"worker":"w"}`, http.StatusOK, "")
+	if err := json.Unmarshal(reply.Body, &claim); err != nil {
+		t.Fatalf("claimed %s: %v", reply.Body, err)
+	}
+	ack = fmt.Sprintf(`{"wake_id":%q,"generation":%d}`, claim.WakeID, claim.Generation)
+	return ack, wire.Field{Name: "Authorization", Value: "Bearer " + claim.Token}, string(reply.Body)
+}
+
 // TestABucketIsAWholeServer uses deep paths and a subscription through an edge, loses a node, and then deletes the
 // bucket and creates it again.
 func TestABucketIsAWholeServer(t *testing.T) {
@@ -61,18 +78,10 @@ func TestABucketIsAWholeServer(t *testing.T) {
 	awaitLeader(t, c).Kill()
 	measureOne(t, c)
 	answers(t, edge, "GET", acmeRoot+"forks/of/one", "", http.StatusOK, "[1,\n2]")
-	var claim struct {
-		WakeID     string `json:"wake_id"`
-		Generation int
-		Token      string
-		Streams    []struct{ Path string }
+	ack, token, claimed := claimWake(t, edge, workers)
+	if !strings.Contains(claimed, `"jobs/today/`) || strings.Contains(claimed, "jobs/of/v1") {
+		t.Fatalf("claimed %s", claimed)
 	}
-	claimed := answers(t, edge, "POST", workers+"/claim", `{"worker":"w"}`, http.StatusOK, `"jobs/today/`)
-	if err := json.Unmarshal(claimed.Body, &claim); err != nil || strings.Contains(string(claimed.Body), "jobs/of/v1") {
-		t.Fatalf("claimed %s, %v", claimed.Body, err)
-	}
-	ack := fmt.Sprintf(`{"wake_id":%q,"generation":%d}`, claim.WakeID, claim.Generation)
-	token := wire.Field{Name: "Authorization", Value: "Bearer " + claim.Token}
 	answers(t, edge, "POST", workers+"/ack", ack, http.StatusOK, "", token)
 	answers(t, edge, "POST", "__ds/subscriptions/workers/ack", ack, http.StatusUnauthorized, "TOKEN_INVALID", token)
 
@@ -89,12 +98,21 @@ func TestABucketIsAWholeServer(t *testing.T) {
 // TestRootsDuringAnUpgrade has a member of an earlier release, which computes other slots for deep paths.
 func TestRootsDuringAnUpgrade(t *testing.T) {
 	harness.ParallelBusy(t)
-	c := Start(t, Config{Args: smallFlags(), Binary: harness.Earlier(t)})
-	const config = `{"type":"pull-wake","pattern":"**","wake_stream":"wakes"}`
+	c := Start(t, Config{Args: smallFlags(), Binary: harness.Earlier(t), Edges: 1})
+	const config = `{"type":"pull-wake","pattern":"**","wake_stream":"wakes","lease_ttl_ms":600000}`
+	answers(t, c.Node(1).URL(), "PUT", "wakes", "", http.StatusCreated, "")
+	answers(t, c.Node(1).URL(), "PUT", "__ds/subscriptions/s", config, http.StatusCreated, "")
+	answers(t, c.Node(1).URL(), "PUT", "job", "1", http.StatusCreated, "")
+	answers(t, c.Node(1).URL(), "GET", "wakes?offset=-1&live=long-poll", "", http.StatusOK, "wake")
+	ack, token, _ := claimWake(t, c.Node(1).URL(), "__ds/subscriptions/s")
 	answers(t, c.Node(1).URL(), "PUT", "/acme", "", http.StatusCreated, "")
 	answers(t, c.Node(1).URL(), "PUT", "/acme/__ds/old", "1", http.StatusCreated, "")
 	answers(t, c.Node(1).URL(), "PUT", "/acme/run/log", "2", http.StatusCreated, "")
 	keys := answers(t, c.Node(1).URL(), "GET", "__ds/jwks.json", "", http.StatusOK, "kid")
+	for i := range 8 { // the earlier nodes look for most of them in another group than the edge does
+		list := fmt.Sprintf(`{"streams":[{"stream_id":"a/b/%d"}]}`, i)
+		answers(t, c.Edges()[0].URL(), "POST", "/acme/streams?live=sse", list, http.StatusOK, "stream-not-found")
+	}
 	for _, node := range c.Nodes() {
 		upgrade(node)
 		node.AwaitReady()
@@ -109,4 +127,33 @@ func TestRootsDuringAnUpgrade(t *testing.T) {
 	answers(t, c.Node(1).URL(), "PUT", acmeRoot+"a/b/c", "", http.StatusCreated, "")
 	answers(t, c.Node(2).URL(), "PUT", acmeRoot+"__ds/subscriptions/s", config, http.StatusCreated, `"path":"a/b/c"`)
 	answers(t, c.Node(3).URL(), "GET", "/v1/streams/__ds/jwks.json", "", http.StatusOK, string(keys.Body))
+	answers(t, c.Edges()[0].URL(), "POST", "__ds/subscriptions/s/ack", ack, http.StatusOK, "", token)
+	answers(t, c.Node(2).URL(), "POST", acmeRoot+"__ds/subscriptions/s/ack", ack, http.StatusUnauthorized, "TOKEN_INVALID", token)
+}
+
+// TestABucketKeepsItsSubscriptionsInARestore also copies the restored bucket, whose deep paths need its root.
+func TestABucketKeepsItsSubscriptionsInARestore(t *testing.T) {
+	harness.Parallel(t)
+	store, dir := "dir:"+t.TempDir(), filepath.Join(t.TempDir(), "data")
+	lost := harness.Start(t, harness.Config{Args: []string{"--cold", store}})
+	const workers = acmeRoot + "__ds/subscriptions/workers"
+	answers(t, lost.URL(), "PUT", "/acme", "", http.StatusCreated, "")
+	answers(t, lost.URL(), "PUT", acmeRoot+"wakes", "", http.StatusCreated, "")
+	answers(t, lost.URL(), "PUT", workers, `{"type":"pull-wake","pattern":"jobs/**","wake_stream":"wakes"}`, http.StatusCreated, "")
+	answers(t, lost.URL(), "PUT", acmeRoot+"jobs/of/before", "", http.StatusCreated, "")
+	keys := answers(t, lost.URL(), "GET", acmeRoot+"__ds/jwks.json", "", http.StatusOK, "kid")
+	harness.Command(t, nil, "ctl", "backup", "create", "b", "--admin", lost.AdminURL(), "--secret-file", lost.AdminSecret())
+	lost.Kill()
+
+	harness.Command(t, nil, "ctl", "restore", "--backup", "b", "--from", store, "--data", dir)
+	url := harness.Start(t, harness.Config{Dir: dir, Args: []string{"--cold", store}}).URL()
+	answers(t, url, "GET", "/acme", "", http.StatusOK, `"subscriptions":1`)
+	answers(t, url, "GET", acmeRoot+"__ds/jwks.json", "", http.StatusOK, string(keys.Body))
+	answers(t, url, "POST", acmeRoot+"jobs/of/before", "1", http.StatusNoContent, "")
+	answers(t, url, "GET", acmeRoot+"wakes?offset=-1&live=long-poll", "", http.StatusOK, "jobs/of/before")
+	ack, token, _ := claimWake(t, url, workers)
+	answers(t, url, "POST", workers+"/ack", ack, http.StatusOK, "", token)
+
+	harness.Command(t, nil, "stream", "copy", "--prefix", url+acmeRoot+"jobs/", url+acmeRoot+"copies/")
+	answers(t, url, "GET", acmeRoot+"copies/of/before", "", http.StatusOK, "[1]")
 }
