@@ -106,7 +106,8 @@ func NewWith(o Options) *Crowd {
 	add("records", newRecorder(hire()))
 	add("usage", times(3, func(int) worker { return newAccountant(hire()) })...)
 	add("sequences", newSequencer(hire()))
-	add("pull-wake", newSubscriber(hire(), ""))
+	puller := newSubscriber(hire(), "")
+	add("pull-wake", puller)
 	if hook := newSubscriber(hire(), o.Webhook); add("webhooks") && o.Webhook != "" {
 		c.hook, c.workers = hook, append(c.workers, hook)
 	}
@@ -131,6 +132,7 @@ func NewWith(o Options) *Crowd {
 	add("pipelines", newPipeliner(hire(), false), newPipeliner(hire(), true))
 	add("folds", newCurator(hire()))
 	add("awareness", newMover(hire()))
+	add("bucket roots", newBucketSubscriber(hire(), puller))
 	c.last = &plain{hire()}
 	return c
 }

@@ -24,6 +24,8 @@
 // curator (compaction by key, with retention and forks),
 // accountant (usage, quotas, purges), subscriber (pull-wake and webhooks), inbox (following a list and a
 // prefix), mover (awareness) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
+// accountant (usage, quotas, purges), subscriber (pull-wake and webhooks, also at the root of a bucket), inbox
+// (following a list and a prefix) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
 // reported beside the history.
 //
 // A Crowd runs all of these. A test that decides itself which requests are sent, or when, takes Clients and

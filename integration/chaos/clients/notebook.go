@@ -138,6 +138,7 @@ const (
 	kindUsage        = "usage"
 	kindQuota        = "refusal by a quota"
 	kindPurge        = "purge"
+	kindRoot         = "subscription at the root of a bucket"
 	kindClaim        = "claim"
 	kindAck          = "ack"
 	kindRelease      = "release"
@@ -155,6 +156,7 @@ func Kinds() []string {
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
 		kindMessageOffsets, kindYjs, kindTrimmedYjs,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
+		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback, kindRoot,
 		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
 		kindFold, kindTrimmedFold, kindAwareness,
 	}

@@ -16,6 +16,7 @@ import (
 // generations rise, that an old lease is fenced, and that every append is delivered in the end.
 type subscriber struct {
 	script
+	root    string // "" for that of the built-in bucket
 	id      string
 	webhook string // "" for pull-wake
 	streams []string
@@ -56,25 +57,34 @@ type link struct {
 const jobSize = 10
 
 func newSubscriber(p person, webhook string) *subscriber {
-	s := &subscriber{script: script{person: p}, id: fmt.Sprint("jobs-", p.id), webhook: webhook, wakeOffset: "-1", cursors: map[string]*cursor{}}
-	s.plan, s.finish = s.choose, s.drain
-	created := s.expect("", http.StatusCreated, http.StatusOK)
-	config := map[string]any{"type": "webhook", "pattern": s.id + "/*", "lease_ttl_ms": 5000, "webhook": map[string]string{"url": webhook}}
-	if webhook == "" {
-		config = map[string]any{"type": "pull-wake", "pattern": s.id + "/*", "lease_ttl_ms": 2000, "wake_stream": s.id + "-wakes"}
-		s.then(http.MethodPut, s.id+"-wakes", nil, created, asJSON())
-	}
-	s.then(http.MethodPut, s.path(""), encode(config), created, asJSON())
-	s.streams = []string{s.id + "/a", s.id + "/b", s.id + "-linked"}
-	for _, stream := range s.streams {
-		s.cursors[stream] = &cursor{}
-		s.then(http.MethodPut, stream, nil, created)
-	}
-	s.then(http.MethodPost, s.path("/streams"), encode(map[string]any{"streams": s.streams[2:]}), s.expect("", http.StatusNoContent), asJSON())
+	s := blankSubscriber(p, "", fmt.Sprint("jobs-", p.id), webhook)
+	s.subscribe()
 	return s
 }
 
-func (s *subscriber) path(rest string) string { return "__ds/subscriptions/" + s.id + rest }
+func blankSubscriber(p person, root, id, webhook string) *subscriber {
+	return &subscriber{script: script{person: p}, root: root, id: id, webhook: webhook, wakeOffset: "-1", cursors: map[string]*cursor{}}
+}
+
+// subscribe queues the requests that create the subscription and its streams.
+func (s *subscriber) subscribe() {
+	s.plan, s.finish = s.choose, s.drain
+	created := s.expect("", http.StatusCreated, http.StatusOK)
+	config := map[string]any{"type": "webhook", "pattern": s.id + "/**", "lease_ttl_ms": 5000, "webhook": map[string]string{"url": s.webhook}}
+	if s.webhook == "" {
+		config = map[string]any{"type": "pull-wake", "pattern": s.id + "/**", "lease_ttl_ms": 2000, "wake_stream": s.id + "-wakes"}
+		s.then(http.MethodPut, s.root+s.id+"-wakes", nil, created, asJSON())
+	}
+	s.then(http.MethodPut, s.path(""), encode(config), created, asJSON())
+	s.streams = []string{s.id + "/a", s.id + "/deep/b", s.id + "-linked"}
+	for _, stream := range s.streams {
+		s.cursors[stream] = &cursor{}
+		s.then(http.MethodPut, s.root+stream, nil, created)
+	}
+	s.then(http.MethodPost, s.path("/streams"), encode(map[string]any{"streams": s.streams[2:]}), s.expect("", http.StatusNoContent), asJSON())
+}
+
+func (s *subscriber) path(rest string) string { return s.root + "__ds/subscriptions/" + s.id + rest }
 
 func (s *subscriber) choose(context.Context) {
 	if s.chance(6) {
@@ -88,7 +98,7 @@ func (s *subscriber) choose(context.Context) {
 
 func (s *subscriber) append(stream string) {
 	c := s.cursors[stream]
-	s.then(http.MethodPost, stream, make([]byte, jobSize), func(reply wire.Reply) error {
+	s.then(http.MethodPost, s.root+stream, make([]byte, jobSize), func(reply wire.Reply) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if c.tail += jobSize; !reply.OK() {
@@ -110,7 +120,7 @@ func (s *subscriber) work() {
 	if s.webhook != "" {
 		return
 	}
-	s.then(http.MethodGet, s.id+"-wakes?offset="+s.wakeOffset, nil, func(reply wire.Reply) error {
+	s.then(http.MethodGet, s.root+s.id+"-wakes?offset="+s.wakeOffset, nil, func(reply wire.Reply) error {
 		var wakes []lease
 		if err := decode(reply, &wakes); err != nil {
 			return err
