@@ -10,6 +10,9 @@ import (
 // may are headers that may differ: those of the connection, and what depends on the moment.
 var may = []string{"Date", "Content-Length", "Connection", "Transfer-Encoding", "Stream-Cursor", "Age", "Stream-Up-To-Date"}
 
+// deep is a stream that only the root of its bucket can name.
+const deep = "/v1/buckets/docs/stream/rooms/of/ann"
+
 // same compares the answers of a node and of a function.
 func same(t *testing.T, r request, front string, want, got answer) {
 	t.Helper()
@@ -61,6 +64,9 @@ func answersLikeANode(c client, f *function, node string) {
 		{method: "GET", target: at + "json?offset=-1&live=long-poll"},
 		{method: "GET", target: at + "none?max_bytes=9"},
 		{method: "GET", target: at + "__ds/none"},
+		{method: "GET", target: "/v1/streams/json?max_bytes=9"},
+		{method: "GET", target: deep + "?max_bytes=2"},
+		{method: "GET", target: "/v1/buckets/docs/stream/__ds/jwks.json"},
 		{method: "HEAD", target: at + "large"},
 		{method: "HEAD", target: at + "json"},
 		{method: "HEAD", target: at + "none"},

@@ -33,6 +33,7 @@ func TestLambda(t *testing.T) {
 	}
 	c.expect(node.URL(), request{method: "POST", target: "/v1/stream/large", header: []string{"Stream-Closed", "true"}}, http.StatusNoContent)
 	signed := createTrimmed(c, keys, node.URL())
+	c.expect(node.URL(), request{method: "PUT", target: deep, body: "deep", header: binary}, http.StatusCreated)
 	c.put(node.URL(), "json", "application/json", []byte(`[{"n":1},{"n":2},{"n":3}]`))
 	c.put(node.URL(), "a%2Fb%20c/%C3%BC", "text/plain; charset=utf-8", []byte("grüße"))
 
@@ -52,6 +53,9 @@ func TestLambda(t *testing.T) {
 		passesOnASignedURL(client{t, keys.Token}, awake, signed)
 	})
 	t.Run("reads a bucket with a signed URL", func(t *testing.T) { readsWithASignedURL(client{t, keys.Token}, alone, signed) })
+	harness.Until(t, "the deep stream is read from the object store", func() bool {
+		return c.send(alone.balancer, request{method: "GET", target: deep + "?max_bytes=9"}).body == "deep"
+	})
 	node.Kill()
 	t.Run("reads without nodes", func(t *testing.T) { readsAlone(client{t, keys.Token}, alone, large) })
 	t.Run("asks little, and breaks off what it cannot complete", func(t *testing.T) {
