@@ -22,6 +22,9 @@ tags:
     description: |
       A bucket has streams of its own at `/{bucket}/{path}`, where `{path}` is a name, or an affinity key and a name. Each has all
       requests that one at `/v1/stream/{path}` has.
+
+      Every path below `/v1/stream/` in this document, including those of subscriptions, also exists below a bucket's root,
+      `/v1/buckets/{bucket}/stream/`. There `{path}` has any depth. `/v1/streams/` is an alias of `/v1/stream/`.
   - name: server
   - name: subscriptions
     description: Workers learn that streams have new data, by webhooks or from a stream of wakes.
@@ -80,6 +83,9 @@ paths:
             Stream-Ignored-Parameters: { $ref: "#/components/headers/ignoredParameters" }
             Location:
               required: true
+              schema: { type: string }
+            Warning:
+              description: The path contains `/__ds/subscriptions/`, but names a stream. The text has the URL of the subscription.
               schema: { type: string }
             Stream-Next-Offset: { $ref: "#/components/headers/next" }
             Stream-Closed: { $ref: "#/components/headers/closed" }
@@ -820,7 +826,7 @@ paths:
                   byte_hours_total: { type: integer }
                   deleted_streams: { type: integer, description: Deleted streams that forks still read. Omitted if 0. }
                   metadata_bytes: { type: integer, description: Bytes of attributes and subscriptions. Omitted if 0. }
-                  subscriptions: { type: integer, description: Only the built-in bucket has any. Omitted if 0. }
+                  subscriptions: { type: integer, description: Omitted if 0. }
         "404": { $ref: "#/components/responses/missing" }
         default: { $ref: "#/components/responses/problem" }
     patch:
@@ -1113,6 +1119,44 @@ paths:
       operationId: deleteStreamInBucket
       tags: [buckets]
       summary: Delete a stream in a bucket
+      parameters: *deleteStreamParameters
+      responses: *deleteStreamResponses
+
+  /v1/buckets/{bucket}/stream/{path}:
+    description: The root of a bucket. All routes below `/v1/stream/__ds/` are below its `__ds/` too, for this bucket alone.
+    parameters:
+      - $ref: "#/components/parameters/bucket"
+      - $ref: "#/components/parameters/path"
+    put:
+      operationId: createStreamAtRoot
+      tags: [buckets]
+      summary: Create a stream with a path of any depth in a bucket
+      parameters: *createStreamParameters
+      requestBody: { $ref: "#/components/requestBodies/data" }
+      responses: *createStreamResponses
+    post:
+      operationId: appendToStreamAtRoot
+      tags: [buckets]
+      summary: Append to a stream below the root of a bucket
+      parameters: *appendToStreamParameters
+      requestBody: { $ref: "#/components/requestBodies/data" }
+      responses: *appendToStreamResponses
+    get:
+      operationId: readStreamAtRoot
+      tags: [buckets]
+      summary: Read a stream below the root of a bucket
+      parameters: *readStreamParameters
+      responses: *readStreamResponses
+    head:
+      operationId: describeStreamAtRoot
+      tags: [buckets]
+      summary: Ask for the tail, the content type and the expiry of a stream below the root of a bucket
+      parameters: *describeStreamParameters
+      responses: *describeStreamResponses
+    delete:
+      operationId: deleteStreamAtRoot
+      tags: [buckets]
+      summary: Delete a stream below the root of a bucket
       parameters: *deleteStreamParameters
       responses: *deleteStreamResponses
 

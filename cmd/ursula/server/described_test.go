@@ -20,6 +20,7 @@ type described struct {
 	seen map[string]bool // operation and status
 
 	bucket string // whose streams the next requests are for; "" for those below /v1/stream/
+	atRoot bool   // they go to the bucket's root, and not to its short URLs
 }
 
 func describe(t *testing.T) *described {
@@ -53,7 +54,13 @@ func (d *described) inBucket(id string, r request) (string, request) {
 	if d.bucket == "" || r.path["path"] == "" {
 		return id, r
 	}
-	r.path = map[string]string{"bucket": d.bucket, "path": r.path["path"], "offset": r.query["offset"]}
+	r.path = map[string]string{"bucket": d.bucket, "path": r.path["path"], "offset": r.query["offset"], "id": r.path["id"]}
+	if d.atRoot {
+		if !strings.Contains(d.find(id).Path, "/__ds/") { // the description does not repeat the routes below __ds
+			id += "AtRoot"
+		}
+		return id, r
+	}
 	if id == "readSnapshot" && r.query == nil {
 		id = "findSnapshot"
 	}
@@ -113,6 +120,9 @@ func (d *described) send(id string, r request, status int) (http.Header, []byte)
 func (d *described) build(route *routers.Route, r request) *http.Request {
 	d.t.Helper()
 	path := route.Path
+	if d.atRoot {
+		path = strings.Replace(path, "/v1/stream/", d.folder(), 1)
+	}
 	for name, value := range r.path {
 		path = strings.ReplaceAll(path, "{"+name+"}", value)
 	}

@@ -33,8 +33,22 @@ func TestTheServerIsAsDescribed(t *testing.T) {
 	d.records()
 	d.bucket = ""
 	d.subscriptions()
+	d.root()
 	d.send("describeServer", request{}, 200)
 	d.requireAll()
+}
+
+// root repeats the requests below /v1/stream/ at the root of a bucket.
+func (d *described) root() {
+	d.t.Helper()
+	d.send("createBucket", request{path: map[string]string{"bucket": "whole"}}, 201)
+	d.bucket, d.atRoot = "whole", true
+	d.streams()
+	d.reads()
+	d.attributes()
+	d.conditions()
+	d.snapshots()
+	d.subscriptions()
 }
 
 func (d *described) buckets() {
@@ -107,6 +121,9 @@ func (d *described) records() {
 func (d *described) folder() string {
 	if d.bucket == "" {
 		return "/v1/stream/"
+	}
+	if d.atRoot {
+		return "/v1/buckets/" + d.bucket + "/stream/"
 	}
 	return "/" + d.bucket + "/"
 }

@@ -22,10 +22,9 @@
 // The other clients are the only writers of their resources, and check each answer themselves:
 // recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
 // curator (compaction by key, with retention and forks),
-// accountant (usage, quotas, purges), subscriber (pull-wake and webhooks), inbox (following a list and a
-// prefix), mover (awareness) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
 // accountant (usage, quotas, purges), subscriber (pull-wake and webhooks, also at the root of a bucket), inbox
-// (following a list and a prefix) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
+// (following a list and a prefix), mover (awareness), agent (message offsets), editor (Yjs documents), curator
+// (compaction by key) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
 // reported beside the history.
 //
 // A Crowd runs all of these. A test that decides itself which requests are sent, or when, takes Clients and

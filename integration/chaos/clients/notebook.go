@@ -155,7 +155,6 @@ func Kinds() []string {
 		kindExpiry, kindSSE, kindLongPoll, kindListing, kindSnapshot, kindAttributes, kindBucketCreate, kindBucketDelete,
 		kindRecords, kindStaleEpoch, kindTrim, kindBootstrap, kindTrimmedFork, kindUsage, kindQuota, kindPurge,
 		kindMessageOffsets, kindYjs, kindTrimmedYjs,
-		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback, kindRoot,
 		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
 		kindFold, kindTrimmedFold, kindAwareness,
