@@ -116,7 +116,8 @@ func (c configuredReader) readDocument(ctx context.Context, name stream.Name, r 
 // readWithSnapshot returns the updates after a document's snapshot, preceded by the snapshot as one lib0 frame.
 func (c configuredReader) readWithSnapshot(ctx context.Context, info *stream.Info, r store.ReadRequest) (*store.Page, error) {
 	snapshot, err := snapshotPage(ctx, c.Reader, info)
-	if errors.Is(err, errNoSnapshot) { // an edge finds the previous one in the object store until the next checkpoint
+	// An edge finds the previous snapshot in the object store until the next checkpoint. Lambda may refuse reads without a limit.
+	if errors.Is(err, errNoSnapshot) || errors.Is(err, store.ErrElsewhere) {
 		snapshot, err = snapshotPage(ctx, c.snapshots, info)
 	}
 	if err != nil {
