@@ -195,7 +195,11 @@ func bucketURLs(server, bucket string) (root, listing string) {
 
 // Stream returns the client of one of the streams. It shares the bucket's token, also after a renewal.
 func (b *Bucket) Stream(name string) (*Stream, error) {
-	return b.open(streamURL(b.server, b.name, name))
+	s, err := b.open(streamURL(b.server, b.name, name))
+	if err == nil {
+		s.short = b.name != BuiltIn && b.name != "" && HasShortURL(b.name, name)
+	}
+	return s, err
 }
 
 func (b *Bucket) open(rawURL string) (*Stream, error) {

@@ -74,6 +74,7 @@ const DefaultMaxBatch = 256 << 20
 // Stream is a client of one stream. Its methods may be called concurrently.
 type Stream struct {
 	url       *url.URL // without a token, because errors name it
+	short     bool     // url is a short URL, even if the path of its proxy looks like a root
 	token     *credential
 	http      *http.Client
 	retry     Retry

@@ -136,7 +136,7 @@ const builtInRoot = "/v1/stream/"
 func (s *Stream) part(name string, at Offset) *Stream {
 	part, u := *s, *s.url
 	path := u.EscapedPath() + "/" + name
-	if _, _, stream, inRoot := CutRoot(u.EscapedPath()); inRoot {
+	if _, _, stream, inRoot := CutRoot(u.EscapedPath()); inRoot && !s.short {
 		path = strings.TrimSuffix(u.EscapedPath(), stream) + "__ds/" + name + "/" + stream
 		if at != "" {
 			u.RawQuery = s.queryWith(url.Values{"offset": {string(at)}}).Encode()

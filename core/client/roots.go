@@ -8,7 +8,7 @@ import (
 
 // CutRoot splits the path of a URL at the first root of the protocol: /v1/stream/, its alias /v1/streams/, or
 // /v1/buckets/BUCKET/stream/. base is what a proxy has put before the root, and below is what follows it. found is
-// false for a short URL, /BUCKET/PATH.
+// false for a short URL, /BUCKET/PATH. Before a /v1/stream/, the alias counts as a part of the base.
 func CutRoot(path string) (base, bucket, below string, found bool) {
 	for i := range len(path) {
 		rest, versioned := strings.CutPrefix(path[i:], "/v1/")
@@ -16,7 +16,7 @@ func CutRoot(path string) (base, bucket, below string, found bool) {
 			continue
 		}
 		switch s := strings.SplitN(rest, "/", 4); {
-		case len(s) > 1 && (s[0] == "stream" || s[0] == "streams"):
+		case len(s) > 1 && (s[0] == "stream" || s[0] == "streams" && !strings.Contains(rest, builtInRoot)):
 			return path[:i], BuiltIn, rest[len(s[0])+1:], true
 		case len(s) == 4 && s[0] == "buckets" && s[2] == "stream":
 			return path[:i], s[1], s[3], true

@@ -44,3 +44,20 @@ func TestTransactionsHaveShortURLsWherePossible(t *testing.T) {
 		}
 	}
 }
+
+func TestAProxyMayHaveThePathOfTheAlias(t *testing.T) {
+	const server = "http://server.example/v1/streams"
+	for bucket, want := range map[string]string{"docs": "/docs/a/attrs", BuiltIn: "/v1/stream/__ds/attrs/a"} {
+		b, err := OpenBucket(server, bucket, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := b.Stream("a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.part("attrs", "").URL(); got != server+want {
+			t.Errorf("the attributes in %s are at %s", bucket, got)
+		}
+	}
+}

@@ -3,8 +3,8 @@ import { encodeText } from "./bytes.js";
 /** The bucket that every server has. */
 export const builtIn = "v1";
 
-/** A root of the protocol: that of the built-in bucket, its alias, or that of any bucket. */
-const root = /\/v1\/(?:streams?|buckets\/[a-z0-9_-]+\/stream)\//;
+/** A root of the protocol: that of the built-in bucket, its alias, or that of any bucket. Before the first of these, the alias is a proxy's path. */
+const root = /\/v1\/(?:stream|streams(?!.*\/v1\/stream\/)|buckets\/[a-z0-9_-]+\/stream)\//;
 
 /** The most bytes of a bucket's name, a slash and a stream's name in a short URL. */
 const maxShortBytes = 122;

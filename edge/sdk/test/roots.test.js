@@ -14,7 +14,7 @@ async function newBucket(settings) {
 test("extensions work below every root, also if the stream's path contains another", async () => {
   const { name } = await newBucket();
   for (const root of ["/v1/stream/", "/v1/streams/", `/v1/buckets/${name}/stream/`]) {
-    const stream = new Stream(`${server}${root}${fresh()}/v1/stream/a%20b/snapshot`, { token, backoff });
+    const stream = new Stream(`${server}${root}${fresh()}${root}a%20b/snapshot`, { token, backoff });
     await stream.create({ contentType: json });
     await stream.setAttrs({ title: root });
     const { offset } = await stream.append("1", { contentType: json });
@@ -24,6 +24,19 @@ test("extensions work below every root, also if the stream's path contains anoth
     const { snapshot, messages, retainedOffset } = await stream.bootstrap();
     assert.deepEqual([await stream.attrs(), Buffer.from(snapshot.data).toString(), messages, retainedOffset], [{ title: root }, "one", [2], offset]);
   }
+});
+
+test("a proxy may have the path of the alias", async () => {
+  const paths = [];
+  const proxy = (url, options) => {
+    paths.push(new URL(url).pathname);
+    return fetch(String(url).replace("/v1/streams/", "/"), options);
+  };
+  const name = fresh();
+  const stream = new Stream(`${server}/v1/streams/v1/stream/${name}`, { token, backoff, fetch: proxy });
+  await stream.create({ contentType: json });
+  await stream.setAttrs({ title: "t" });
+  assert.equal(paths.at(-1), `/v1/streams/v1/stream/__ds/attrs/${name}`);
 });
 
 test("a bucket opens, lists, follows and signs names that have no short URL", async (t) => {
