@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/base/backoff"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -28,8 +27,8 @@ func answers(t *testing.T, url, method, path, body string, status int, text stri
 			if err != nil || !reply.Unsure() || reply.Status == status {
 				return err
 			}
-			if err := backoff.Sleep(ctx, 50*time.Millisecond); err != nil {
-				return fmt.Errorf("%s %s: %v: %w", method, path, reply, err)
+			if !harness.Sleep(ctx, 50*time.Millisecond) {
+				return fmt.Errorf("%s %s: %v: %w", method, path, reply, ctx.Err())
 			}
 		}
 	})
