@@ -283,7 +283,10 @@ paths:
               schema: { type: string }
           content:
             application/json:
-              schema: { type: array }
+              schema:
+                anyOf:
+                  - { type: array, description: The messages. }
+                  - { description: "With `_snapshot`, the snapshot as it was published." }
             application/x-ndjson:
               schema: { type: string }
             application/vnd.durable-stream-records+ndjson:

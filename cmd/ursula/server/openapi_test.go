@@ -195,6 +195,8 @@ func (d *described) snapshots() {
 	d.send("publishSnapshot", state, 204)
 	d.send("readSnapshot", request{path: at("doc"), query: next}, 200)
 	d.send("readSnapshot", request{path: at("doc")}, 307)
+	d.send("readStream", request{path: at("doc"), query: map[string]string{"offset": "snapshot"}}, 307)
+	d.send("readStream", request{path: at("doc"), query: map[string]string{"offset": next["offset"] + "_snapshot", "live": "false"}}, 200)
 	d.send("deleteSnapshot", request{path: at("doc"), query: next}, 409)
 	d.send("trimStream", request{path: at("doc"), query: next}, 204)
 	if _, all := d.send("bootstrapStream", request{path: at("doc")}, 200); !bytes.Contains(all, []byte(`"state"`)) {
