@@ -165,8 +165,9 @@ func isProviderID(name stream.Name, id string) bool {
 	return endsPath(name, document)
 }
 
+// endsPath ignores spaces, because fetch strips them from the ends of a header and of a URL.
 func endsPath(name stream.Name, segments string) bool {
-	before, found := strings.CutSuffix(string(name), segments)
+	before, found := strings.CutSuffix(strings.ReplaceAll(string(name), " ", ""), strings.ReplaceAll(segments, " ", ""))
 	return found && strings.HasSuffix(before, "/")
 }
 

@@ -125,7 +125,8 @@ func TestADocumentThatLostUpdatesIsNotServedInPart(t *testing.T) {
 }
 
 func TestTheProviderLeavesAndReconnects(t *testing.T) {
-	for _, c := range []struct{ path, id string }{{"docs/a/b", "a/b-123"}, {"docs/caf%C3%A9", "caf\xe9-1"}, {"docs/a%20b", "a%20b-1"}} {
+	for _, c := range []struct{ path, id string }{{"docs/a/b", "a/b-123"}, {"docs/caf%C3%A9", "caf\xe9-1"}, {"docs/a%20b", "a%20b-1"},
+		{"docs/%20a", "a-1"}, {"docs/a", "a -1"}} {
 		s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
 		s.create(c.path, binaryType, "")
 		s.expect(s.produce(c.path, c.id, 0, "a"), http.StatusOK, hProducerSeq, "0")
