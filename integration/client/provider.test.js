@@ -182,3 +182,41 @@ describe.each(["sse", "long-poll"])("by %s", (liveMode) => {
     await shows(bob, "one two three");
   });
 });
+
+// The repair of docs/use/applications.md. Keep the two alike.
+function keepRepaired({ doc, provider }) {
+  let unsent = false;
+  provider.on("error", () => (unsent = true));
+  doc.on("update", (_, origin) => (unsent ||= origin !== "server" && !provider.connected));
+  return setInterval(() => {
+    provider.connect();
+    if (!unsent || !provider.connected) return;
+    unsent = false;
+    doc.emit("update", [Y.encodeStateAsUpdate(doc), null, doc]);
+  }, 100);
+}
+
+test("the manual's repair sends the edits that the provider has dropped", async () => {
+  const docId = freshPath();
+  const [ann, bob] = [await open(docId), await open(docId)];
+  const repair = keepRepaired(ann);
+  try {
+    const leaving = ann.provider.disconnect();
+    ann.text.insert(0, "offline");
+    await leaving;
+    await shows(bob, "offline");
+
+    const send = globalThis.fetch;
+    vi.spyOn(console, "error").mockImplementation(() => {});
+    const refuse = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => (init?.method === "POST" ? Promise.resolve(new Response("", { status: 401 })) : send(url, init)));
+    ann.text.insert(7, " refused");
+    await eventually(() => expect(ann.errors).not.toEqual([]));
+    refuse.mockRestore();
+    await shows(bob, "offline refused");
+    await type(ann, " later");
+    await shows(bob, "offline refused later");
+  } finally {
+    clearInterval(repair);
+  }
+  ann.errors.length = 0;
+});
