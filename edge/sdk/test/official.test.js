@@ -1,7 +1,7 @@
 // Documents of the protocol's official Yjs provider, in a bucket with the setting yjs.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Bucket } from "@ursula/sdk";
+import { Bucket, Stream } from "@ursula/sdk";
 import { connectYjs } from "@ursula/sdk/yjs";
 import * as Y from "yjs";
 import { kinds, memoryStorage, openDocument, openOfficial, read, readAnew } from "./documents.js";
@@ -15,6 +15,13 @@ const newDocument = () => bucket.stream(`docs/${fresh()}/notes`);
 
 // The recipe of docs/use/documents.md. Keep the two alike.
 async function keepSnapshots(bucket, signal) {
+  const open = (name) => {
+    try {
+      return bucket.stream(name);
+    } catch {
+      return new Stream(`${server}/v1/buckets/${bucket.name}/stream/${encodeURIComponent(name)}`, { token });
+    }
+  };
   const providers = new Map();
   for await (const change of bucket.watch("docs/", { signal })) {
     const name = change.stream?.name ?? change.name;
@@ -22,13 +29,13 @@ async function keepSnapshots(bucket, signal) {
       providers.get(name)?.destroy();
       providers.delete(name);
     }
-    if (change.type === "stream" && !providers.has(name)) providers.set(name, connectYjs(new Y.Doc(), bucket.stream(name), { create: false, trim: true }));
+    if (change.type === "stream" && !providers.has(name)) providers.set(name, connectYjs(new Y.Doc(), open(name), { create: false, trim: true }));
   }
   await Promise.all([...providers.values()].map((provider) => provider.destroy()));
 }
 
 test("a process that only reads publishes snapshots and trims, after which official providers start", async (t) => {
-  const [streams, stop] = [[newDocument(), newDocument()], new AbortController()];
+  const [streams, stop] = [[newDocument(), new Stream(`${server}/v1/buckets/${bucket.name}/stream/docs/snapshot`, { token })], new AbortController()];
   const keeping = keepSnapshots(bucket, stop.signal);
   t.after(() => (stop.abort(), keeping));
   for (const stream of streams) {
@@ -118,6 +125,39 @@ test("an unreadable snapshot of a trimmed document is skipped, although a read f
   await stream.append(Uint8Array.of(yjs.encode(author).length, ...yjs.encode(author)), { contentType });
   assert.equal(await readAnew(t, yjs, stream), "later");
 });
+
+test("a stream without a document gets no snapshot", async (t) => {
+  const stream = newDocument();
+  await stream.create({ contentType });
+  await stream.append(new Uint8Array(30_000).fill(200), { contentType });
+  const { provider } = openDocument(t, yjs, stream, { trim: true });
+  await provider.loaded;
+  await provider.flush();
+  await provider.destroy();
+  assert.equal((await stream.head()).snapshotOffset, undefined);
+});
+
+// These are the steps of `ursula stream copy` after its source was trimmed.
+for (const type of [contentType, "application/json"]) {
+  test(`a provider that passes the gap of a copy in ${type} publishes nothing, and loads the source's snapshot`, async (t) => {
+    const [stream, source] = [newDocument(), yjs.create()];
+    await stream.create({ contentType: type });
+    const { doc, provider } = openDocument(t, yjs, stream, { snapshotEvery: 1, trim: true });
+    await provider.loaded;
+    const { offset } = await stream.append("0", { contentType: type });
+    await until(() => /unfinished copy/.test(provider.status.readError?.message));
+    yjs.type(doc, "typed");
+    await provider.flush();
+    assert.deepEqual([provider.status.synced, (await stream.head()).snapshotOffset], [false, undefined]);
+
+    yjs.type(source, "trimmed");
+    await stream.publishSnapshot(offset, yjs.encode(source), { contentType: `${contentType}; mirror=1` });
+    await stream.trim(offset);
+    await until(() => provider.status.synced);
+    assert.match(read(doc), /^(trimmedtyped|typedtrimmed)$/);
+    assert.equal(await readAnew(t, yjs, stream), read(doc));
+  });
+}
 
 test("Loro refuses such a document", async (t) => {
   const stream = newDocument();

@@ -1,8 +1,9 @@
 // How a stream holds the updates of a document. docs/internals/formats/document.md describes both formats.
-import { concat, toBase64 } from "../bytes.js";
+import { concat, decodeText, toBase64 } from "../bytes.js";
 import { fromFrames, toFrames } from "../frames.js";
 import type { Batch } from "../live.js";
 import { binary, json } from "../media.js";
+import { filler } from "./mirror.js";
 
 /** The messages up to a batch's offset; `incomplete` if they take further batches; or `damaged` if only a bootstrap can tell them apart. */
 export type Decoded = unknown[] | "incomplete" | "damaged";
@@ -39,7 +40,7 @@ export const framedFormat: Format = {
   contentType: binary,
   foreignWriters: true,
   encode: toFrames,
-  decode: ({ parts }) => parts.flatMap((part): unknown[] => fromFrames(part) ?? [null]),
+  decode: ({ parts }) => parts.flatMap((part): unknown[] => fromFrames(part) ?? [part.length === 1 && decodeText(part) === String(filler) ? filler : null]),
   live(isUpdate) {
     const held: Uint8Array[] = [];
     return ({ bytes, upToDate, closed }) => {

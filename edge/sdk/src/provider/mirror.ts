@@ -24,7 +24,12 @@ export interface SnapshotAge {
   bytes: number;
   /** There is no snapshot, and retention has deleted the updates before this offset. */
   truncatedAt?: string;
+  /** The messages after the snapshot include a `filler`, so the mirror lacks content until the stream has a newer one. */
+  gap?: true;
 }
+
+/** The message that `ursula stream copy` appends in place of updates that its source has trimmed. The source's snapshot follows. */
+export const filler = 0;
 
 /** The second half of an offset changes when a stream is created again, and after the point to which it was restored. */
 const incarnationOf = (offset: string): string => offset.split("_")[1] ?? "";
@@ -60,6 +65,10 @@ export class Mirror implements Position {
   applyMessages(messages: readonly unknown[], report: (error: unknown) => void): Uint8Array[] {
     const [updates, causes]: [Uint8Array[], unknown[]] = [[], []];
     for (const message of messages) {
+      if (message === filler) {
+        this.snapshot.gap = true;
+        continue;
+      }
       try {
         if (typeof message !== "string" && !(message instanceof Uint8Array)) throw new TypeError("it is neither a string nor a frame");
         this.snapshot.bytes += message.length;

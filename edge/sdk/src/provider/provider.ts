@@ -30,6 +30,7 @@ export class Provider {
   readonly #presence: Presence | undefined;
   readonly #listeners = new Scope();
   readonly #truncated = new Error("retention has deleted the document's first updates, and it has no snapshot");
+  readonly #incomplete = new Error("the stream is an unfinished copy, which still lacks its source's snapshot");
   #loading: Promise<void> | undefined;
   #destroying: Promise<void> | undefined;
   #erasing = false;
@@ -124,7 +125,7 @@ export class Provider {
     }, failure, signal);
     if (unread) throw unread;
     // The deleted updates have been uploaded again, but without a snapshot retention deletes those too.
-    if (this.#options.snapshotEvery === Infinity && this.#truncation()) throw this.#truncated;
+    if (this.#options.snapshotEvery === Infinity && this.#truncation() === this.#truncated) throw this.#truncated;
   }
 
   /**
@@ -179,9 +180,10 @@ export class Provider {
     return stuck?.refusal ?? stuck?.flaw ?? (detached ? undefined : local.flaw?.());
   }
 
-  /** Returns why new clients may lack content, if retention is the reason. It lasts until the stream has a snapshot. */
+  /** Returns why new clients may lack content, if retention or a copy is the reason. It lasts until the stream has a new snapshot. */
   #truncation(): Error | undefined {
-    return this.#ledger.mirror?.snapshot.truncatedAt === undefined ? undefined : this.#truncated;
+    const { gap, truncatedAt } = this.#ledger.mirror?.snapshot ?? {};
+    return gap ? this.#incomplete : truncatedAt === undefined ? undefined : this.#truncated;
   }
 
   async #until(done: () => boolean, failure: () => Error | undefined, signal?: AbortSignal): Promise<void> {

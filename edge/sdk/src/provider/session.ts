@@ -157,8 +157,8 @@ export class Session {
       if (!hasStatus(error, 400, 410) || isErrorPage(error)) throw error;
       mirror.stale = true; // the stream was trimmed, restored or replaced
       throw new Reconnect();
-    }).then(() => this.#watchClosed(signal));
-    await abortable(Promise.race([read, this.#write(mirror, head.identity, signal)]), signal);
+    }).then(() => this.#poll(signal));
+    await abortable(Promise.race([read, this.#write(mirror, head.identity, signal), this.#watchGap(mirror, signal)]), signal);
     throw new Reconnect();
   }
 
@@ -220,8 +220,13 @@ export class Session {
     });
   }
 
-  /** A closed stream has no live read, so it is probed. */
-  async #watchClosed(signal: AbortSignal): Promise<void> {
+  async #watchGap(mirror: Mirror, signal: AbortSignal): Promise<void> {
+    while (!mirror.snapshot.gap && !signal.aborted) await this.faults.changed.wait(signal, undefined, false);
+    await this.#poll(signal);
+  }
+
+  /** Probes a closed stream, which has no live read, or one with a gap, whose snapshot no live read shows. */
+  async #poll(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await new Condition().wait(signal, this.#stream.backoff.maxDelay, false);
       if (this.#attempt.signal === signal) await this.probe();

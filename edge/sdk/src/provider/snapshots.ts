@@ -42,7 +42,8 @@ export class Snapshots {
 
   /**
    * Takes note of the stream's snapshot, and reports whether it was known. New clients start from it, so one of unknown origin makes
-   * the mirror stale: the next download shows what it lacks. So does retention that has deleted updates while there is no snapshot.
+   * the mirror stale: the next download shows what it lacks. So does retention that has deleted updates while there is no snapshot,
+   * and any new snapshot after a gap.
    */
   async note(mirror: Mirror, { snapshotOffset, snapshotDigest: digest, retainedOffset }: Head, signal: AbortSignal): Promise<boolean> {
     if (snapshotOffset === undefined && retainedOffset !== undefined && !isStart(retainedOffset) && retainedOffset > (mirror.snapshot.truncatedAt ?? "")) {
@@ -54,7 +55,7 @@ export class Snapshots {
     const response = await this.stream.client.connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
       if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
     });
-    if (response?.headers.get("Content-Type") !== contentType || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
+    if (mirror.snapshot.gap || response?.headers.get("Content-Type") !== contentType || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
     else if (digest !== mirror.snapshot.digest) mirror.snapshot = { digest, size: Number(response.headers.get("Content-Length")) || minBytes, updates: 0, bytes: 0 };
     return false;
   }
@@ -79,8 +80,9 @@ export class Snapshots {
     });
   }
 
-  #due({ snapshot: { size, updates, bytes } }: Mirror): boolean {
+  #due({ received, snapshot: { size, updates, bytes, gap } }: Mirror): boolean {
     const every = this.options.snapshotEvery;
+    if (gap || received.empty) return false; // a stream without a single operation may be no document
     if (!this.#responsible || updates === 0 || every === Infinity || Date.now() < this.#notBefore) return false;
     if (size === 0) return true; // a bucket's retention stops only at a snapshot
     return every === undefined ? bytes >= Math.max(size, minBytes) : updates >= every;
@@ -92,6 +94,7 @@ export class Snapshots {
       if (mirror.stale) this.onStale();
       return;
     }
+    if (mirror.snapshot.gap) return;
     const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting()];
     const repeated = format.encode(waiting);
     // The state lacks these updates, so they must follow it in the stream.
@@ -100,7 +103,7 @@ export class Snapshots {
     const digest = await this.stream.publishSnapshot(offset, state, { contentType: before.truncatedAt === undefined ? contentType : undefined, signal });
     const size = state.length + (waiting.length > 0 ? 2 * repeated.length : 0);
     const { updates, bytes } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
-    mirror.snapshot = { digest, size, updates: updates - before.updates, bytes: bytes - before.bytes };
+    mirror.snapshot = { ...mirror.snapshot, digest, size, updates: updates - before.updates, bytes: bytes - before.bytes, truncatedAt: undefined };
     if (this.options.trim) await this.stream.trim(offset, { signal }).catch((error: unknown) => { if (!hasStatus(error, 409)) throw error; });
   }
 }
