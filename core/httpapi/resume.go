@@ -21,7 +21,7 @@ type resumeAdvisor struct {
 type goneOffsetError struct{ resume stream.Offset }
 
 func (e goneOffsetError) Error() string {
-	return fmt.Sprintf("offset is of another stream, such as a deleted one of the same name, or of data that a restore lost; "+
+	return fmt.Sprintf("offset is of another stream, such as a deleted one of the same name, of data that a restore lost, or inside a fold; "+
 		"discard what you read after offset %s and resume there", e.resume)
 }
 

@@ -36,7 +36,7 @@ const MaxIncarnation = 900_000_000_000_000
 // Errors for offset tokens.
 var (
 	ErrOffset        = errors.New("invalid offset")
-	ErrForeignOffset = errors.New("offset is of another stream, such as a deleted one of the same name; " +
+	ErrForeignOffset = errors.New("offset is of another stream, such as a deleted one of the same name, or is inside a fold; " +
 		"this one begins at offset -1")
 )
 

@@ -79,8 +79,11 @@ const MaxForkDepth = 256
 //   - The source is trimmed, and the position is before that of its stream snapshot or its fold. A fork of a trimmed
 //     stream inherits these, so it must not diverge earlier.
 func (c *Command) Diverge(source *Info, at uint64) error {
-	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At || source.NeedsFold() && at < source.Fold.At {
+	if at < source.First || source.Inherited() != nil && at < source.Snapshot.At {
 		return ErrTrimmed
+	}
+	if source.NeedsFold() && at < source.Fold.At {
+		return &refusal{ErrTrimmed, "the source is compacted and trimmed, so a fork begins at its Stream-Compacted-Offset or later"}
 	}
 	c.First = Mark{source.First, source.FirstRecord}
 	c.Fork.SourceID, c.Fork.At, c.Fork.Depth = source.ID, at, 1
