@@ -1,6 +1,7 @@
 package streamcopy
 
 import (
+	"bytes"
 	"context"
 	"strconv"
 )
@@ -23,7 +24,7 @@ func (t *transfer) align(ctx context.Context, source, target state) (a alignment
 		return a, err
 	case !source.uneven() && !target.uneven():
 		return a, nil
-	case source.first == 0 && (o.shift == 0 || !source.ursula || t.replaced == ""):
+	case source.first == 0 && !t.mayPassTrim(source, target) && (o.shift == 0 || !source.ursula || t.replaced == ""):
 		a.start = 0
 		return a, nil
 	}
@@ -47,12 +48,36 @@ func (t *transfer) align(ctx context.Context, source, target state) (a alignment
 	return a, err
 }
 
-// beganLate reports whether the source has had data before the destination's first. The mirror is at the source's first byte.
-func beganLate(source, target state, m *mirror) bool {
+// mayPassTrim reports whether the comparison may begin at the destination's first byte, even if the source retains more: both
+// are compacted, so the rows stay, and the checkpoint shows that the trimmed messages were the source's.
+func (t *transfer) mayPassTrim(source, target state) bool {
+	return source.ursula && source.folded && target.needsFold() && t.origin.end >= target.first && t.replaced == ""
+}
+
+// passTrim returns the source as if it were trimmed by n more bytes of content, and the number of their messages.
+func (t *transfer) passTrim(ctx context.Context, source state, n int64) (_ state, messages int64, _ error) {
+	for n > 0 {
+		page, err := readContent(ctx, t.from, source, source.firstAt, min(n, pageBytes))
+		if err != nil {
+			return source, 0, err
+		}
+		if n -= int64(len(page.Data)); n < 0 || len(page.Data) == 0 {
+			return source, 0, conflictf("the destination has trimmed other data than the source's")
+		}
+		source.firstAt, source.first = page.Next, source.position(page.Next)
+		messages += int64(bytes.Count(page.Data, []byte{'\n'}))
+	}
+	t.warnOnce("the destination has trimmed messages that the source retains, so these are not compared")
+	return source, messages, nil
+}
+
+// beganLate reports whether the source has had data before the destination's first. The mirror is some messages after the first
+// one that the source retains.
+func beganLate(source, target state, m *mirror, passed int64) bool {
 	trimmed, err := strconv.ParseInt(source.Header.Get("Stream-Record-First"), 10, 64)
 	if err != nil || !source.uneven() {
 		return source.first > m.position
 	}
 	before, _ := strconv.ParseInt(target.Header.Get("Stream-Record-First"), 10, 64) // 0 without record numbers
-	return trimmed > before+m.skipped
+	return trimmed+passed > before+m.skipped
 }

@@ -49,12 +49,10 @@ func (t *transfer) identify(target state) {
 func (t *transfer) forgetDestination() {
 	t.exists, t.createdAt, t.origin, t.attributes, t.renewAt, t.mirror = false, "", origin{}, nil, time.Time{}, nil
 	t.replaced, t.rebuilt, t.targetCreated, t.blocked, t.snapshotRefused, t.inherited = "", false, 0, held{}, held{}, false
+	t.foldRead = foldSum{}
 }
 
 func (t *transfer) create(ctx context.Context, source state) (state, error) {
-	if source.needsFold() {
-		return state{}, failuref("%s", onlyInFold)
-	}
 	o, err := source.createOptions()
 	if err != nil {
 		return state{}, failuref("the source's expiry: %w", err)
@@ -129,11 +127,34 @@ func (t *transfer) attach(ctx context.Context, source, target state) error {
 	} else if want != got { // the creator of the destination chose that
 		t.warnOnce("the source never expires, but the destination expires " + got)
 	}
+	if err := checkRows(source, target); err != nil {
+		return err
+	}
+	if t.origin.partial || source.needsFold() && target.tail == 0 && target.conditional {
+		return t.copyFold(ctx, source, target)
+	}
+	if t.origin.fold > 0 {
+		var err error
+		if source, err = t.afterFold(ctx, source, target); err != nil {
+			return err
+		}
+	}
+	return t.startMirror(ctx, source, target)
+}
+
+// startMirror ends attach for a destination that may continue with the source's written messages.
+func (t *transfer) startMirror(ctx context.Context, source, target state) error {
 	a, err := t.align(ctx, source, target)
 	if err != nil {
 		return err
 	}
-	start := a.start
+	start, passed := a.start, int64(0)
+	if start < target.first && t.mayPassTrim(source, target) {
+		if source, passed, err = t.passTrim(ctx, source, target.first-start); err != nil {
+			return err
+		}
+		start = target.first
+	}
 	if start < max(target.first, a.floor) {
 		return conflictf("the destination lacks data that the source retains")
 	}
@@ -153,9 +174,9 @@ func (t *transfer) attach(ctx context.Context, source, target state) error {
 	if m.position < start {
 		return t.bridge(ctx, source, target)
 	}
-	t.late = beganLate(source, target, m)
+	t.late = t.origin.fold == 0 && beganLate(source, target, m, passed)
 	if source.needsFold() && (t.late || t.origin.floor > 0) {
-		return unsupportedf("%s", onlyInFold)
+		return lacksFold(target)
 	}
 	if t.origin.end == 0 {
 		t.origin.shift = source.first - start
@@ -181,14 +202,19 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 		}
 	}
 	if t.origin.incarnation != source.incarnation && t.origin.incarnation != 0 {
-		switch continued, err := t.continuesHistory(ctx, source); {
-		case err != nil:
+		shared, err := t.lastShared(ctx, source)
+		if err != nil {
 			return err
-		case !continued:
+		}
+		switch {
+		case shared.Incarnation != t.origin.incarnation && !shared.Legacy():
 			t.rebuilt = t.rebuilt || source.conditional && source.incarnation < t.origin.incarnation && t.origin.incarnation < stream.MigratedFloor
 			t.noteReplaced(recreated)
 		case source.conditional:
 			t.noteReplaced(restored)
+		}
+		if t.replaced != recreated && int64(shared.Position) < t.origin.fold {
+			return outdatedf("the destination begins with a fold of messages that the source may no longer have")
 		}
 	}
 	if t.hasEarlierIdentity(source, target) {
@@ -199,7 +225,7 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 	if t.replaced != recreated || target.ursula && target.tail == 0 && target.snapshotAt == "" && len(t.attributes) == 0 {
 		return nil
 	}
-	same := t.origin.end == 0 || source.first == 0 && t.origin.shift == 0 && t.origin.floor == 0
+	same := t.origin.end == 0 || source.first == 0 && t.origin.shift == 0 && t.origin.floor == 0 && t.origin.fold == 0 && !t.origin.partial
 	if same && source.ursula && target.ursula {
 		want, err := t.from.Attributes(ctx)
 		if err != nil {
@@ -217,20 +243,20 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 	return nil
 }
 
-// continuesHistory reports whether the source has the history of the origin's incarnation, at least up to its first retained byte.
-func (t *transfer) continuesHistory(ctx context.Context, source state) (bool, error) {
+// lastShared returns the last offset that the source is known to share with the origin's incarnation. It is one of another
+// incarnation unless the source has that history at least up to its first retained byte.
+func (t *transfer) lastShared(ctx context.Context, source state) (stream.Offset, error) {
 	shared := source.firstAt // without an ETag, the incarnation also changes when a fork gets its first own bytes
 	if source.conditional {
 		// The refusal of an offset beyond the tail names the last one that the earlier incarnation shares with this one.
 		_, err := t.from.Page(ctx, client.Offset(stream.Offset{Position: stream.MaxOffset, Incarnation: t.origin.incarnation}.String()), 1)
 		refused, ok := errors.AsType[*client.Error](err)
 		if !ok || refused.Code != "offset-gone" {
-			return false, cmp.Or(err, errChanged)
+			return stream.Offset{}, cmp.Or(err, errChanged)
 		}
 		shared = refused.Next
 	}
-	o := source.parse(shared)
-	return o.Incarnation == t.origin.incarnation || o.Legacy(), nil
+	return source.parse(shared), nil
 }
 
 // guessShift aligns a destination without a checkpoint, such as a copy by release 0.3. That began at the source's first byte, or
@@ -284,7 +310,7 @@ func (t *transfer) guessShift(ctx context.Context, source, target state) (int64,
 func (t *transfer) bridge(ctx context.Context, source, target state) error {
 	switch {
 	case source.needsFold():
-		return unsupportedf("%s", onlyInFold)
+		return lacksFold(target)
 	case source.snapshotAt == "":
 		return outdatedf("the source has trimmed data before it was copied, and has no snapshot in its place")
 	case !target.conditional:

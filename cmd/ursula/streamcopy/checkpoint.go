@@ -18,6 +18,8 @@ type origin struct {
 	birth       uint64        // of the source; see birthOf
 	shift       int64         // position in the source minus that in the destination, at end
 	floor       int64         // what precedes this position is not part of the source's history, and has to be trimmed
+	fold        int64         // position in the source of the fold with which the destination begins; 0 without one
+	partial     bool          // the destination has only the beginning of a fold
 	end         int64         // position up to which the data came from the source; 0 if none is known to
 	endAt       client.Offset // the destination's offset there
 	reached     client.Offset // a later offset up to which it did, whose position in the source is not known
@@ -76,12 +78,13 @@ func (o origin) covers(target state) bool {
 // The producer's id identifies the source's URL. Its epoch is twice the source's position after the append, plus one for a
 // closure. Its highest sequence number is four times origin.source, plus two if the copy created the destination, plus
 // one. The server adds the destination's offset. The filler of a gap has a producer of its own, which keeps origin.floor.
-type checkpoints struct{ data, filler string }
+// So has the last append of a fold, which keeps origin.fold. Its other appends share one, and count positions in the fold.
+type checkpoints struct{ data, filler, fold, part string }
 
 func newCheckpoints(source string) checkpoints {
 	sum := sha256.Sum256([]byte(source))
 	id := fmt.Sprintf("%s:%x", producer, sum[:16])
-	return checkpoints{id, id + ":filler"}
+	return checkpoints{id, id + ":filler", id + ":fold", id + ":part"}
 }
 
 // sequence returns the numbers that record an origin, for an append that ends at a position of the source.
@@ -100,11 +103,21 @@ func (c checkpoints) read(ctx context.Context, s *client.Stream, target state) (
 		return origin{}, err
 	}
 	filler, err := readCheckpoint(ctx, s, target, c.filler)
-	newest := data
-	if filler.end > data.end {
-		newest = filler
+	var fold origin
+	if err == nil && target.uneven() {
+		fold, err = readCheckpoint(ctx, s, target, c.fold)
 	}
-	newest.floor, newest.epoch = filler.end, data.epoch
+	newest := data
+	for _, o := range []origin{filler, fold} {
+		if o.end > newest.end {
+			newest = o
+		}
+	}
+	if err == nil && target.uneven() && newest.endAt == "" {
+		newest, err = readCheckpoint(ctx, s, target, c.part)
+		newest.partial = newest.end > 0
+	}
+	newest.floor, newest.fold, newest.epoch = filler.end, fold.end+fold.shift, data.epoch
 	return newest, err
 }
 

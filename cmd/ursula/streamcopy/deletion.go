@@ -72,7 +72,7 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source state) error
 	if err := t.loadOrigin(ctx, target); err != nil {
 		return err
 	}
-	if t.origin.floor != known.floor { // another run has bridged a gap
+	if o := t.origin; o.floor != known.floor || o.fold != known.fold || o.partial && o.end != known.end { // by another run
 		return errChanged
 	}
 	switch own := c.content && t.origin.covers(target); {

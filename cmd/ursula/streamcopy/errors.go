@@ -20,10 +20,6 @@ var (
 	errNoBucket   = failuref("the destination's bucket does not exist: create it with `ursula ctl bucket create NAME`, or copy to /v1/stream/")
 )
 
-// onlyInFold is why a source is refused that has trimmed messages behind its fold.
-const onlyInFold = "the source is compacted and has trimmed messages that were not copied, so a copy would lack rows: " +
-	"to move the rows without the history, pipe `ursula stream read` into `ursula stream append` for a new stream"
-
 // unconfirmed names a change that the destination has accepted, but does not show. It is an errChanged, so the change is repeated.
 type unconfirmed string
 

@@ -35,6 +35,7 @@ type mirror struct {
 	source      uint64  // incarnation of the content, which becomes the origin's when all of the stream has matched it
 	birth       uint64  // likewise
 	checkpoints checkpoints
+	ofFold      bool // the content is a fold, which has checkpoints of its own
 	report      reporter
 
 	span    span  // of the source
@@ -292,11 +293,22 @@ func (m *mirror) send(ctx context.Context, b batch) (client.Outcome, error) {
 	plain, marked := m.stored(b)
 	m.origin.sent = [2]int64{tail + plain, tail + marked}
 	end, known := m.span.stored(m.position + int64(b.size))
-	q := m.origin.sequence(m.checkpoints.data, end)
+	q := m.origin.sequence(m.producerAt(m.position+int64(b.size)), end)
 	if len(b.bodies) > 1 || !known || q.Epoch <= m.origin.epoch { // the last if data is appended again after a filler
 		return m.stream.AppendBatchIf(ctx, b.bodies, m.target.ContentType, m.etag)
 	}
 	return m.stream.AppendIf(ctx, b.bodies[0], client.Condition{AppendOptions: client.AppendOptions{ContentType: m.target.ContentType}, ETag: m.etag, Sequence: &q})
+}
+
+// producerAt returns the id for the checkpoint of an append that ends at a position.
+func (m *mirror) producerAt(end int64) string {
+	switch {
+	case !m.ofFold:
+		return m.checkpoints.data
+	case end < m.span.to.position:
+		return m.checkpoints.part
+	}
+	return m.checkpoints.fold
 }
 
 // verify reads back what it has not read before, and fails unless the stream has exactly the content that was written.

@@ -51,6 +51,9 @@ type ruler struct {
 
 func newRuler(s *client.Stream, first point) ruler { return ruler{stream: s, passed: []point{first}} }
 
+// first returns the point at which the ruler began.
+func (r *ruler) first() point { return r.passed[0] }
+
 // last returns the point that was passed last.
 func (r *ruler) last() point { return r.passed[len(r.passed)-1] }
 

@@ -261,7 +261,7 @@ func (s *site) fold(name string, messages ...string) {
 	expect(s.t, "the fold", len(s.messages(name, "-1")), len(messages))
 }
 
-func TestACopyHasWhatWasWrittenOrRefusesAFold(t *testing.T) {
+func TestACopyHasWhatWasWrittenUntilItNeedsAFold(t *testing.T) {
 	from, to := newSites(t)
 	from.settings.MessageOffsets = true
 	all := []string{row(1, ""), row(2, ""), row(2, ""), row(2, ""), row(2, ""), row(2, "")}
@@ -275,18 +275,22 @@ func TestACopyHasWhatWasWrittenOrRefusesAFold(t *testing.T) {
 	expect(t, "data", to.written("s/a"), array(all[:4]...))
 
 	late := newSite(t, "late", 0)
-	copyOnce(t, from, late, false, "would lack rows")
-	expect(t, "status", late.try("HEAD", "s/a", "").status, http.StatusNotFound)
-	late.create("s/a", asJSON, "")
-	copyOnce(t, from, late, false, "would lack rows")
+	late.release = release02
+	copyOnce(t, from, late, false, "needs its fold")
 	expect(t, "data", late.written("s/a"), "[]")
+	late.release = release03
+	copyOnce(t, from, late, true, "begins with the source's fold")
+	expect(t, "data", late.written("s/a"), array(all[:3]...))
 
 	beyond := from.append("s/a", array(all[4:]...))
 	from.do("PUT", "__ds/snapshot/s/a?offset="+beyond, "state")
 	from.fold("s/a", all[:2]...)
 	from.retain("s/a", beyond)
-	newRun(from, to, true, "a").finish(t, false, "would lack rows")
+	copyOnce(t, from, to, false, "would lack rows", "use --delete")
 	expect(t, "data", to.written("s/a"), array(all[:4]...))
+	newRun(from, to, true, "a").finish(t, true, "copied again")
+	expect(t, "data", to.written("s/a"), array(all[:2]...))
+	expect(t, "snapshot", to.header("s/a", "Stream-Snapshot-Offset"), to.header("s/a", "Stream-Next-Offset"))
 }
 
 func frame(size int) string {

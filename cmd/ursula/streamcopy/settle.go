@@ -85,6 +85,9 @@ func (t *transfer) copySnapshot(ctx context.Context, source state) error {
 	case !source.ursula:
 		t.warnOnce("the snapshot was not copied: that takes Ursula 0.3 or later at the source")
 		return nil
+	case source.snapshot < t.ruler.first().stored && m.target.snapshotAt == "":
+		t.warnOnce("the snapshot was not copied: the destination has a fold in place of the messages after it")
+		return nil
 	case !m.target.ursula && t.late:
 		return unsupportedf("the source is trimmed and needs its snapshot, and the destination's server has none")
 	case !m.target.ursula:

@@ -26,7 +26,10 @@ type state struct {
 	firstAt, snapshotAt   client.Offset // of the first retained byte, and of the snapshot if there is one
 	first, snapshot, tail int64
 	snapshotDigest        string
-	folded                bool // a read from the beginning returns a fold
+
+	folded      bool          // a read from the beginning returns a fold
+	compactedAt client.Offset // where that ends
+	compacted   int64
 }
 
 // inspect sends a HEAD.
@@ -48,7 +51,8 @@ func newState(info client.Info) state {
 	first := client.Offset(info.Header.Get("Stream-Retained-Offset"))
 	st := state{Info: info, extended: first != "", firstAt: client.Start}
 	st.snapshotAt, st.snapshotDigest = client.Offset(info.Header.Get("Stream-Snapshot-Offset")), info.Header.Get("Stream-Snapshot-Digest")
-	st.folded = info.Header.Get("Stream-Compacted-Offset") != ""
+	st.compactedAt = client.Offset(info.Header.Get("Stream-Compacted-Offset"))
+	st.folded = st.compactedAt != ""
 	tail, err := stream.ParseOffset(string(info.Next))
 	if first == "" || err != nil {
 		return st
@@ -60,6 +64,7 @@ func newState(info client.Info) state {
 		}
 	}
 	st.first, st.snapshot, st.tail = st.position(first), st.position(st.snapshotAt), st.position(info.Next)
+	st.compacted = st.position(st.compactedAt)
 	return st
 }
 

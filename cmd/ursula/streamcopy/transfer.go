@@ -44,6 +44,7 @@ type transfer struct {
 	createdAt     client.Offset // its first offset, if it was created and has not been seen since
 	targetCreated int64         // its creation time, if that was needed
 	inherited     bool          // it has the identity that the source once had
+	foldRead      foldSum       // of the fold with which it should begin
 	alike         bool          // it may be the source itself
 	era           int           // of the source's bucket, when the destination was created or last matched
 	origin        origin
@@ -163,6 +164,9 @@ func (t *transfer) update(ctx context.Context, source, target state, d depth) er
 		if err := t.attach(ctx, source, target); err != nil {
 			return err
 		}
+	}
+	if err := checkRows(source, target); err != nil {
+		return err
 	}
 	if t.alike && source.Next == target.Next && !t.origin.covers(target) {
 		t.origin.made = false // a comparison with itself would pass anybody's data off as the source's
