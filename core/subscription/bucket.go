@@ -15,7 +15,7 @@ import (
 
 // A subscription outside the built-in bucket records when its bucket was created. That time tells the bucket from
 // earlier and later ones of the same name, so the one commit that deletes a bucket also ends its subscriptions and
-// invalidates its keys. Such a subscription is an orphan: no request finds it, and whoever reads it erases it.
+// invalidates its keys. Such a subscription is an orphan: no request finds it, and any read erases it.
 
 var errEarlierVersion = errors.New("not all members support subscriptions in buckets")
 
