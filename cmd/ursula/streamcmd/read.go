@@ -118,7 +118,7 @@ func (f *readFlags) print(cmd *cobra.Command, s *client.Stream, batches iter.Seq
 		if b.Snapshot != "" {
 			usage.Warn(cmd, snapshotInstead, b.Snapshot)
 		} else if b.First != first && isTrimmed(cmd.Context(), s, b.First, b.Next) {
-			warnOfTrim(cmd, s, b.First)
+			usage.Warn(cmd, "%s", describeTrim(cmd.Context(), s, b.First))
 		}
 		if err := write(cmd.OutOrStdout(), b.Data); err != nil {
 			return at, err

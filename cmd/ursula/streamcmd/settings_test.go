@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/core/client"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
@@ -66,7 +67,7 @@ func TestAProducerResumesInABucketWithMessageOffsets(t *testing.T) {
 	}
 }
 
-func TestReadSaysWhatReplacesTrimmedData(t *testing.T) {
+func TestReadAndWatchSayWhatReplacesTrimmedData(t *testing.T) {
 	s := newConfigured(t, sameSettings{Yjs: true})
 	s.do("\x01a", "create", "doc", "--content-type", typeBinary)
 	info, _ := s.store.Head(t.Context(), "v1/doc")
@@ -83,4 +84,17 @@ func TestReadSaysWhatReplacesTrimmedData(t *testing.T) {
 	}
 	s.trim("rows", info.Tail)
 	s.expectWarning("is compacted", "read", "rows")
+
+	bucket, _ := client.OpenBucket(s.url, client.BuiltIn, client.Options{})
+	for name, want := range map[string][2]string{"rows": {rows(1), "is compacted"}, "doc": {"\x05state\n", "is printed in its place"}} {
+		info, _ := s.store.Head(t.Context(), stream.Name("v1/"+name))
+		for _, at := range []client.Offset{client.Start, client.Offset(info.At(0).String())} {
+			var out, said strings.Builder
+			w := &watcher{bucket: bucket, pattern: name, streams: map[string]*watched{name: {at: at}}, out: &out, messages: &said}
+			err := w.poll(t.Context(), true)
+			if err != nil || out.String() != name+"\t"+want[0] || !strings.Contains(said.String(), want[1]) || strings.Count(said.String(), "\n") != 1 {
+				t.Errorf("watch %s from %s: %v, printed %q and said %q", name, at, err, &out, &said)
+			}
+		}
+	}
 }

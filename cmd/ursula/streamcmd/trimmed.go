@@ -1,13 +1,11 @@
 package streamcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 
-	"github.com/spf13/cobra"
-
-	"ursula/cmd/ursula/usage"
 	"ursula/core/client"
 	"ursula/core/stream"
 )
@@ -18,14 +16,18 @@ const trimmedBefore = "the data before offset %s has been trimmed, and is not pr
 // snapshotInstead is the warning about a read of trimmed updates in a bucket with the setting yjs.
 const snapshotInstead = "data has been trimmed, so the snapshot at offset %s is printed in its place"
 
-// warnOfTrim says what a read from the start lacks, if the stream is trimmed before an offset.
-func warnOfTrim(cmd *cobra.Command, s *client.Stream, first client.Offset) {
-	info, _ := s.Head(cmd.Context()) // if it fails, the plain warning stands
+// describeTrim says what a read from the start lacks, if the stream is trimmed before an offset.
+func describeTrim(ctx context.Context, s *client.Stream, first client.Offset) string {
+	return cmp.Or(describeFold(ctx, s), fmt.Sprintf(trimmedBefore, first))
+}
+
+// describeFold says what a read from the start of a compacted stream prints. It returns nothing for other streams.
+func describeFold(ctx context.Context, s *client.Stream) string {
+	info, _ := s.Head(ctx) // if it fails, the plain warning stands
 	if at := info.Header.Get("Stream-Compacted-Offset"); at != "" {
-		usage.Warn(cmd, "the stream is compacted: of the messages before offset %s, only those that the rows need are printed", at)
-		return
+		return fmt.Sprintf("the stream is compacted: of the messages before offset %s, only those that the rows need are printed", at)
 	}
-	usage.Warn(cmd, trimmedBefore, first)
+	return ""
 }
 
 // isTrimmed reports whether a stream had data before its earliest retained offset. later is any offset from there on.

@@ -154,13 +154,15 @@ func (w *watcher) print(ctx context.Context, s client.Listed, state *watched) er
 			w.reportDeleted(s.Name, state)
 			return nil
 		case errors.Is(err, client.ErrGone) && state.at != kept(err):
-			w.warn(s.Name, "%s; continuing at offset %s", skipped(err, state.at), kept(err))
+			w.warn(s.Name, "%s; %s", skipped(err, state.at), cmp.Or(describeFold(ctx, stream), "continuing at offset "+string(kept(err))))
 			*state = watched{at: kept(err)}
 			return w.print(ctx, s, state)
 		case err != nil:
 			return err
+		case b.Snapshot != "":
+			w.warn(s.Name, snapshotInstead, b.Snapshot)
 		case isTrimmed(ctx, stream, b.First, b.Next):
-			w.warn(s.Name, trimmedBefore, b.First)
+			w.warn(s.Name, "%s", describeTrim(ctx, stream, b.First))
 		}
 		if err := w.write(s, b); err != nil {
 			return err
