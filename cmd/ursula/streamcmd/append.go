@@ -37,7 +37,9 @@ With --lines, each line is appended as soon as it arrives, exactly once even if 
 together share a request. In a JSON stream each line is one message, even an array.
 
 With --producer, running the command again on the same input appends only the lines that are missing, and reports how many
-it skipped. It stops if the last skipped line differs from the stream. For new input, raise --epoch or use another --producer.`
+it skipped. It stops if the last skipped line differs from the stream. For new input, raise --epoch or use another --producer.
+
+Messages are stored as they are, also a headers.offset that 'ursula stream read' has printed. 'ursula stream copy' removes those.`
 	cmd.Example = `  ursula stream read $S/orders | ursula stream append $S/copy --lines
   ursula stream append $S/orders --lines --producer import-2030-01 < orders.jsonl`
 	flags := cmd.Flags()
