@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"ursula/core/client"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
@@ -324,9 +326,43 @@ func (t *transfer) bridge(ctx context.Context, source, target state) error {
 	next.adopt(source.incarnation, birthOf(t.sourceCreated))
 	q := next.sequence(t.checkpoints.filler, source.first)
 	t.mirror = nil
-	_, err := t.to.AppendIf(ctx, []byte("0"), client.Condition{AppendOptions: client.AppendOptions{ContentType: target.ContentType}, ETag: target.ETag(), Sequence: &q})
+	filler, err := t.fillerFor(ctx, source)
+	if err != nil {
+		return err
+	}
+	condition := client.Condition{AppendOptions: client.AppendOptions{ContentType: target.ContentType}, ETag: target.ETag(), Sequence: &q}
+	_, err = t.to.AppendIf(ctx, filler, condition)
+	if hasStatus(err, http.StatusRequestEntityTooLarge) && string(filler) != plainFiller {
+		t.warnOnce("the snapshot is too large for an append, so editors that have the copy open must load it again")
+		_, err = t.to.AppendIf(ctx, []byte(plainFiller), condition)
+	}
 	if err != nil && !overtaken(err) {
 		return err
 	}
 	return errChanged // the next attach finds the filler's checkpoint
+}
+
+// plainFiller is valid in a stream of any type. The SDK recognizes it.
+const plainFiller = "0"
+
+// fillerFor returns the filler of a gap. A live reader passes it before it is trimmed, and the official Yjs provider would never
+// load the snapshot. So a document of a bucket with the setting yjs gets the frame with which the source replaces trimmed updates.
+func (t *transfer) fillerFor(ctx context.Context, source state) ([]byte, error) {
+	if !namespace.IsDocument(source.ContentType) {
+		return []byte(plainFiller), nil
+	}
+	page, err := t.from.Page(ctx, client.Start, 1)
+	switch {
+	case errors.Is(err, client.ErrGone), err == nil && page.Snapshot == "":
+		return []byte(plainFiller), nil
+	case err != nil:
+		return nil, err
+	case source.position(page.Snapshot) < source.snapshot: // an edge may still have the previous one
+		return nil, errChanged
+	}
+	size, header := binary.Uvarint(page.Data)
+	if header <= 0 || size > uint64(len(page.Data)-header) {
+		return nil, fmt.Errorf("read %s: %w: the snapshot is no whole frame", t.from.URL(), client.ErrProtocol)
+	}
+	return page.Data[:header+int(size)], t.confirmSource(ctx, source)
 }

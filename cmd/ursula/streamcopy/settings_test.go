@@ -316,6 +316,33 @@ func TestASnapshotInPlaceOfTrimmedUpdatesIsNotCopiedAsData(t *testing.T) {
 	expect(t, "document", to.do("GET", "s/a?offset=-1", "").body, frame(3)+frame(9))
 }
 
+func TestALiveReaderOfADocumentGetsTheSnapshotInAGap(t *testing.T) {
+	for _, c := range []struct {
+		yjs          namespace.Switch
+		size         int
+		filler, says string
+	}{{true, 200, frame(200), ""}, {true, 500, "0", "too large for an append"}, {false, 200, "0", ""}} {
+		from, to := newSite(t, "source", 0), newSite(t, "destination", 500)
+		from.settings.Yjs, to.settings.Yjs = c.yjs, true
+		from.create("s/a", asBytes, frame(3))
+		copyOnce(t, from, to, true)
+		at, live := to.header("s/a", "Stream-Next-Offset"), ""
+		to.around = func(_ *http.Request, serve func() *http.Response) (*http.Response, error) {
+			response := serve()
+			page := to.do("GET", "s/a?offset="+at, "")
+			at, live = page.next(), live+page.body
+			return response, nil
+		}
+		from.append("s/a", frame(4))
+		from.compact("s/a", strings.Repeat("u", c.size))
+		from.append("s/a", frame(9))
+		copyOnce(t, from, to, true, c.says)
+		expect(t, "what the reader got", live, c.filler+frame(9))
+		copyOnce(t, from, to, true, "0 B appended")
+		expect(t, "document", to.do("GET", "s/a?offset=-1", "").body, frame(c.size)+frame(9))
+	}
+}
+
 func TestADocumentIsClosedAndStaysRecognized(t *testing.T) {
 	for _, ignored := range []bool{false, true} {
 		from, to := newSites(t)
