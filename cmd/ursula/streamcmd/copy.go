@@ -94,7 +94,7 @@ func (f *copyFlags) locations(cmd *cobra.Command, c *connection, args []string) 
 		err = usage.Errorf("--interval is a positive duration, not %v", f.interval)
 	case from.Canonical() == to.Canonical():
 		err = usage.Errorf("SRC and DST are the same")
-	case f.prefix && strings.HasPrefix(to.Canonical(), from.Canonical()):
+	case f.prefix && from.Contains(to):
 		err = usage.Errorf("DST begins with SRC, so the copies would be copied again")
 	case !f.prefix && !cmd.Flags().Changed("list") && strings.HasSuffix(from.URL.Path, "/") && strings.HasSuffix(to.URL.Path, "/"):
 		err = usage.Errorf("SRC and DST end with a slash: copy many streams with --prefix or --list")

@@ -29,12 +29,27 @@ type Location struct {
 func (l *Location) Path() string { return spell(cmp.Or(l.URL.RawPath, l.URL.EscapedPath())) }
 
 // Canonical is the same for the usual spellings of one URL.
-func (l *Location) Canonical() string {
+func (l *Location) Canonical() string { return l.address() + l.URL.Path }
+
+func (l *Location) address() string {
 	host := strings.ToLower(l.URL.Hostname())
 	if host == "localhost" {
 		host = "127.0.0.1"
 	}
-	return host + ":" + cmp.Or(l.URL.Port(), map[string]string{"http": "80", "https": "443"}[l.URL.Scheme]) + l.URL.Path
+	return host + ":" + cmp.Or(l.URL.Port(), map[string]string{"http": "80", "https": "443"}[l.URL.Scheme])
+}
+
+// Contains reports whether another location's URL begins with this one, in any of the forms that a bucket's URLs have.
+func (l *Location) Contains(other *Location) bool {
+	return strings.HasPrefix(other.Canonical(), l.Canonical()) || strings.HasPrefix(other.short(), l.short())
+}
+
+// short is Canonical with /BUCKET/ in place of a root.
+func (l *Location) short() string {
+	if base, bucket, below, inRoot := client.CutRoot(l.URL.Path); inRoot {
+		return l.address() + base + "/" + bucket + "/" + below
+	}
+	return l.Canonical()
 }
 
 // NameOf returns the name in a line of a list. A URL or a path keeps its spelling, which matters to the reference server.

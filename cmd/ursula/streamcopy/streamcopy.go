@@ -15,6 +15,7 @@
 package streamcopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,7 @@ type Job struct {
 	summary    *summary
 	schedule   *schedule
 	continuity *continuity
+	nesting    *nesting
 	passes     int
 	workers    errgroup.Group
 	atOnce     int
@@ -69,7 +71,7 @@ func (j *Job) Run(ctx context.Context) error {
 
 func (j *Job) begin(workers int) {
 	j.summary, j.schedule = newSummary(j.Out, j.Messages), newSchedule(j.Follow, j.newTransfer)
-	j.continuity, j.atOnce = &continuity{source: j.From}, workers
+	j.continuity, j.nesting, j.atOnce = &continuity{source: j.From}, newNesting(j), workers
 	j.workers.SetLimit(workers)
 }
 
@@ -91,7 +93,7 @@ func (j *Job) end(err error) error {
 
 func (j *Job) newTransfer(name string) (t *transfer, err error) {
 	t = &transfer{
-		name: name, source: j.From, destination: j.To, continuity: j.continuity, mayDelete: j.Delete, seen: j.Prefix,
+		name: name, source: j.From, destination: j.To, continuity: j.continuity, nesting: j.nesting, mayDelete: j.Delete, seen: j.Prefix,
 		checkpoints: newCheckpoints(j.From.Canonical() + decode(name)), report: reporter{j.summary, j.From.Path() + name},
 	}
 	if t.from, err = j.From.open(name, nil); err == nil {
@@ -120,6 +122,8 @@ func (j *Job) follow(interrupt context.Context) error {
 			return context.Canceled
 		case ctx.Err() != nil:
 			return nil
+		case j.nesting.err() != nil:
+			return errNested
 		case errors.Is(err, errTooMany), first && err != nil && !isTemporary(err):
 			return err
 		case err == nil:
@@ -171,8 +175,8 @@ func (j *Job) visit(ctx context.Context, v visit) {
 	if err == nil {
 		err = v.reconcile(ctx, v.depth)
 	}
-	if ctx.Err() != nil {
-		return // the last pass continues
+	if ctx.Err() != nil || errors.Is(err, errNested) {
+		return // the job ends, or its last pass continues
 	}
 	switch {
 	case err == nil && v.failure != "" && !v.removed:
@@ -197,7 +201,7 @@ func (j *Job) lastPass(ctx context.Context) error {
 	scanErr := j.findOrphans(ctx)
 	finish := func(t *transfer) {
 		j.workers.Go(func() error {
-			if err := t.reconcile(ctx, final); err == nil || ctx.Err() == nil {
+			if err := t.reconcile(ctx, final); err == nil || ctx.Err() == nil && !errors.Is(err, errNested) {
 				j.summary.finish(t, err)
 			}
 			return nil
@@ -208,7 +212,7 @@ func (j *Job) lastPass(ctx context.Context) error {
 		if err == nil {
 			finish(t)
 		}
-		return errors.Join(err, ctx.Err())
+		return errors.Join(err, ctx.Err(), j.nesting.err())
 	})
 	for _, t := range j.schedule.takeAll() {
 		finish(t)
@@ -217,8 +221,5 @@ func (j *Job) lastPass(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return context.Canceled
 	}
-	if listErr != nil {
-		return listErr
-	}
-	return scanErr
+	return cmp.Or(j.nesting.err(), listErr, scanErr)
 }

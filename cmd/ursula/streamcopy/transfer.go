@@ -35,6 +35,7 @@ type transfer struct {
 	from, to            *client.Stream
 	checkpoints         checkpoints
 	continuity          *continuity
+	nesting             *nesting
 	report              reporter
 	mayDelete           bool
 
@@ -131,6 +132,11 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 		return nil
 	}
 	t.seen = true
+	if !t.begun {
+		if err := t.nesting.check(ctx, t.name, source); err != nil {
+			return err
+		}
+	}
 	target, err := t.openDestination(ctx, source)
 	if err != nil {
 		return err
