@@ -151,13 +151,16 @@ func (t *transfer) startMirror(ctx context.Context, source, target state) error 
 		return err
 	}
 	start, passed := a.start, int64(0)
-	if start < target.first && t.mayPassTrim(source, target) {
+	t.past, t.passedTrim = target.past(), start < target.first && t.mayPassTrim(source, target)
+	if t.passedTrim {
 		if source, passed, err = t.passTrim(ctx, source, target.first-start); err != nil {
 			return err
 		}
 		start = target.first
 	}
-	if start < max(target.first, a.floor) {
+	if start < target.first && t.origin.floor < target.first {
+		return conflictf("the destination is trimmed, and lacks data that the source retains: %s", retainLater)
+	} else if start < max(target.first, a.floor) {
 		return conflictf("the destination lacks data that the source retains")
 	}
 	if start == 0 && source.needsSnapshot() && (target.tail == 0 || !target.conditional) || target.ursula && start > a.tail || a.unknown {
@@ -303,6 +306,9 @@ func (t *transfer) guessShift(ctx context.Context, source, target state) (int64,
 		if m.position == start && confirmed && bytes.Equal(sample[:n], m.ahead[:n]) {
 			return shift, nil
 		}
+	}
+	if target.first > 0 {
+		return 0, conflictf("the destination has other data than the source, or one of them has trimmed too much: %s", retainLater)
 	}
 	return 0, conflictf("the destination has other data than the source, or the source has trimmed all that could be compared")
 }

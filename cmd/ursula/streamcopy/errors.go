@@ -20,6 +20,9 @@ var (
 	errNoBucket   = failuref("the destination's bucket does not exist: create it with `ursula ctl bucket create NAME`, or copy to /v1/stream/")
 )
 
+// retainLater is the advice for a destination that has trimmed too much.
+const retainLater = "set keep_bytes and keep_days of the destination's bucket, and trim the copy, only after the cut-over"
+
 // unconfirmed names a change that the destination has accepted, but does not show. It is an errChanged, so the change is repeated.
 type unconfirmed string
 

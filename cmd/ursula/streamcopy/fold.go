@@ -153,7 +153,7 @@ func (t *transfer) afterFold(ctx context.Context, source, target state) (_ state
 // checkRows fails if the source has rows in its fold that the destination has trimmed.
 func checkRows(source, target state) error {
 	if source.needsFold() && target.first > 0 && !target.folded {
-		return conflictf("the destination is trimmed and not compacted, so it lacks rows: its bucket needs compact_state, or no retention")
+		return conflictf("the destination is trimmed and not compacted, so it lacks rows: its bucket needs compact_state, or else %s", retainLater)
 	}
 	return nil
 }

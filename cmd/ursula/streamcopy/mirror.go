@@ -338,6 +338,12 @@ func (m *mirror) verify(ctx context.Context) error {
 	return nil
 }
 
+// forgetReadBack makes verify read all data again, for a server whose HEAD shows neither a trim nor a recreation.
+func (m *mirror) forgetReadBack() {
+	m.read.Reset()
+	m.verified, m.own.read = m.ruler.first(), ownSum{}
+}
+
 // readBack hashes the stream's data from verified to at.
 func (m *mirror) readBack(ctx context.Context) error {
 	for m.verified.at != m.at {

@@ -144,6 +144,7 @@ func (t *transfer) publish(ctx context.Context, source, target state, position i
 	_, err = t.to.PublishSnapshot(ctx, snapshot, target.snapshotDigest)
 	switch {
 	case err == nil:
+		t.past.snapshot, t.past.snapshotDigest = position, source.snapshotDigest
 		return t.confirm(ctx, "the snapshot", func(now state) bool { return now.snapshotDigest == source.snapshotDigest && now.snapshot == position })
 	case errors.Is(err, client.ErrConflict):
 		return fmt.Errorf("%w: %w", errChanged, err)
@@ -202,6 +203,7 @@ func (t *transfer) trimAt(ctx context.Context, target state, position int64) err
 		if err != nil {
 			return err
 		}
+		t.past.first = position
 	}
 	m.target.first = max(position, target.first)
 	return nil

@@ -116,6 +116,18 @@ func (s state) history() string {
 // version changes with everything that HEAD shows of a stream.
 func (s state) version() string { return fmt.Sprint(s.history(), " ", s.Next, " ", s.Closed) }
 
+// past is what HEAD shows of a stream's earlier data. Appends do not change it.
+type past struct {
+	identity, created string
+	first, snapshot   int64
+	snapshotDigest    string
+	needsFold         bool
+}
+
+func (s state) past() past {
+	return past{s.Identity, s.Header.Get("Stream-Created-At"), s.first, s.snapshot, s.snapshotDigest, s.needsFold()}
+}
+
 // needsSnapshot reports whether the server refuses a read from the beginning, because a snapshot replaces trimmed data.
 func (s state) needsSnapshot() bool { return s.first > 0 && s.snapshotAt != "" }
 

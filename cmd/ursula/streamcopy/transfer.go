@@ -24,7 +24,7 @@ type depth int
 const (
 	changes    depth = iota // what HEAD of the source shows to be new
 	everything              // also the attributes, and the destination
-	final                   // also conflicts again, and whether a source other than Ursula was recreated
+	final                   // also conflicts again, changes to the destination's past, and all data on servers other than Ursula
 )
 
 // transfer reconciles one destination with its source. It is for one goroutine at a time. Any request may fail: the next
@@ -59,6 +59,8 @@ type transfer struct {
 	point                     // of the source
 	ruler       ruler         // of the source
 	late        bool          // the copy began after the source was trimmed
+	past        past          // of the destination, as attach has accepted it or this run has changed it
+	passedTrim  bool          // attach has accepted that only because both streams were compacted
 	closed      bool          // the source ends at at
 	settled     string        // version of the source that the destination was last confirmed to match
 
@@ -162,7 +164,7 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 // update copies what the destination lacks.
 func (t *transfer) update(ctx context.Context, source, target state, d depth) error {
 	t.inherited = t.inherited || source.Identity != "" && source.Identity == target.Identity
-	if t.mirror != nil && (!t.continues(source, target) || t.hasEarlierIdentity(source, target)) {
+	if t.mirror != nil && (!t.continues(source, target) || t.hasEarlierIdentity(source, target) || t.isAltered(source, target, d)) {
 		t.mirror = nil
 	}
 	read := t.mirror == nil // the whole source is read in this call
@@ -186,6 +188,9 @@ func (t *transfer) update(ctx context.Context, source, target state, d depth) er
 			return err
 		}
 	}
+	if !target.ursula && !read && d == final {
+		t.mirror.forgetReadBack()
+	}
 	if err := t.mirror.verify(ctx); err != nil {
 		return err
 	}
@@ -204,6 +209,15 @@ func (t *transfer) update(ctx context.Context, source, target state, d depth) er
 func (t *transfer) continues(source, target state) bool {
 	return source.fingerprint() == t.fingerprint && source.first <= t.stored &&
 		(source.Next == "" || source.Next >= t.at) && target.Next >= t.mirror.at
+}
+
+// isAltered reports whether the streams have to be aligned again, because somebody else has changed the destination behind its
+// tail. That reads both, and retention trims often, so before the last pass it takes a trim that seems to have lost data.
+func (t *transfer) isAltered(source, target state, d depth) bool {
+	if d == final {
+		return target.past() != t.past || t.passedTrim
+	}
+	return target.first > t.past.first && target.first+t.origin.shift > source.first && !t.mayPassTrim(source, target)
 }
 
 // catchUp copies the source at least up to the tail that it had.
