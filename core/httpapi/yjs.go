@@ -77,10 +77,13 @@ func (h *snapshotHandler) discover(w http.ResponseWriter, r *http.Request, t tar
 	return nil
 }
 
-// needsYjsRules reports whether the setting yjs would change a page: it may end inside an update, or lack trimmed updates.
+// needsYjsRules reports whether the setting yjs would change a page: it may end inside an update, or lack earlier content.
 func needsYjsRules(page *store.Page, r store.ReadRequest) bool {
-	return namespace.IsDocument(page.Info.ContentType) && (page.Next < page.Info.Tail || r.Earliest && page.From > 0)
+	return namespace.IsDocument(page.Info.ContentType) && (page.Next < page.Info.Tail || r.Earliest && (page.From > 0 || isSeeded(&page.Info)))
 }
+
+// isSeeded reports whether a document has a snapshot before its first update, whose content is therefore in no update.
+func isSeeded(info *stream.Info) bool { return info.Snapshot != nil && info.Snapshot.At == 0 }
 
 // documentTries limits the reads of a document whose snapshot is replaced meanwhile.
 const documentTries = 5
@@ -91,6 +94,10 @@ const documentTries = 5
 func (c configuredReader) readDocument(ctx context.Context, name stream.Name, r store.ReadRequest, page *store.Page, err error) (*store.Page, error) {
 	if err == nil && r.Earliest && page.From > 0 { // trimmed without a snapshot, before the bucket had the setting
 		return page, stream.ErrTrimmed
+	}
+	if err == nil && r.Earliest && isSeeded(&page.Info) {
+		page.Release()
+		page, err = nil, errNoSnapshot
 	}
 	for tries := 0; isTrimmed(err) || errors.Is(err, errNoSnapshot); tries++ {
 		if tries == documentTries {

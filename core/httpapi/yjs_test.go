@@ -153,3 +153,22 @@ func TestProducersAreOrdinaryOutsideDocuments(t *testing.T) {
 	s.expect(s.produce("doc", "doc-1", 0, "a"), http.StatusNoContent)
 	s.expect(s.produce("doc", "doc-1", 1, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")
 }
+
+func TestADocumentBeginsWithASnapshotThatPrecedesAllUpdates(t *testing.T) {
+	s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
+	start := s.create("doc", binaryType, "").header.Get(hStreamNextOffset)
+	s.expect(s.do("PUT", "__ds/snapshot/doc?offset="+start, "seed"), http.StatusNoContent)
+	for _, update := range []string{"", "u"} {
+		if update != "" {
+			s.push("doc", binaryType, update, false)
+		}
+		for query, want := range map[string]string{"-1": "\x04seed" + update, start: update} {
+			if got := s.do("GET", "doc?offset="+query, "").body; got != want {
+				t.Errorf("from %s: %q, want %q", query, got, want)
+			}
+		}
+	}
+	if got := strings.Join(s.binaryEvents("doc?offset=-1"), ""); got != "\x04seedu" {
+		t.Errorf("by SSE: %q", got)
+	}
+}
