@@ -44,7 +44,7 @@ var testCounts = map[string]int{
 	"loads":    1,
 	"origins":  10,
 	"producer": 4,
-	"provider": 10,
+	"provider": 11,
 	"signed":   1,
 	"state":    4,
 	"whole":    5,

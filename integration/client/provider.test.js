@@ -1,9 +1,10 @@
 // The official YjsProvider at the root of a bucket with the setting yjs, and no server in between. These run in Node and in
 // Chromium. There, HTTP/1.1 allows six connections, and an editor with cursors holds two.
 import { YjsProvider } from "@durable-streams/y-durable-streams";
-import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { Awareness } from "y-protocols/awareness";
 import * as Y from "yjs";
+import { keepRepaired } from "./repair.js";
 import { freshPath, json, serverUrl, tenaciousFetch } from "./setup.js";
 import { compact } from "./snapshot.js";
 
@@ -183,40 +184,62 @@ describe.each(["sse", "long-poll"])("by %s", (liveMode) => {
   });
 });
 
-// The repair of docs/use/applications.md. Keep the two alike.
-function keepRepaired({ doc, provider }) {
-  let unsent = false;
-  provider.on("error", () => (unsent = true));
-  doc.on("update", (_, origin) => (unsent ||= origin !== "server" && !provider.connected));
-  return setInterval(() => {
-    provider.connect();
-    if (!unsent || !provider.connected) return;
-    unsent = false;
-    doc.emit("update", [Y.encodeStateAsUpdate(doc), null, doc]);
-  }, 100);
+// Repairs an editor until the test ends, or the returned promise resolves.
+function repair(editor, docId) {
+  const stop = new AbortController();
+  const ended = keepRepaired(editor.provider, `${baseUrl}/docs/${docId}`, {}, stop.signal, 50);
+  editors.delete(editor);
+  onTestFinished(async () => (stop.abort(), await ended, editor.doc.destroy()));
+  vi.spyOn(console, "error").mockImplementation(() => {});
+  return ended;
 }
 
-test("the manual's repair sends the edits that the provider has dropped", async () => {
+test("the manual's repair sends the edits and the cursor that the provider has dropped", async () => {
   const docId = freshPath();
-  const [ann, bob] = [await open(docId), await open(docId)];
-  const repair = keepRepaired(ann);
-  try {
-    const leaving = ann.provider.disconnect();
-    ann.text.insert(0, "offline");
-    await leaving;
-    await shows(bob, "offline");
+  const [ann, bob] = [await open(docId, { cursors: true }), await open(docId)];
+  repair(ann, docId);
+  ann.awareness.setLocalState({ at: 1 });
+  const leaving = ann.provider.disconnect();
+  ann.text.insert(0, "offline");
+  await leaving;
+  await shows(bob, "offline");
+  expect(ann.awareness.getLocalState()).toEqual({ at: 1 });
 
-    const send = globalThis.fetch;
-    vi.spyOn(console, "error").mockImplementation(() => {});
-    const refuse = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => (init?.method === "POST" ? Promise.resolve(new Response("", { status: 401 })) : send(url, init)));
-    ann.text.insert(7, " refused");
-    await eventually(() => expect(ann.errors).not.toEqual([]));
-    refuse.mockRestore();
-    await shows(bob, "offline refused");
-    await type(ann, " later");
-    await shows(bob, "offline refused later");
-  } finally {
-    clearInterval(repair);
-  }
-  ann.errors.length = 0;
+  const send = globalThis.fetch;
+  const refuse = vi.spyOn(globalThis, "fetch").mockImplementation((url, init) => (init?.method === "POST" ? Promise.resolve(new Response("", { status: 401 })) : send(url, init)));
+  ann.text.insert(7, " refused");
+  await eventually(() => expect(ann.errors).not.toEqual([]));
+  refuse.mockRestore();
+  await shows(bob, "offline refused");
+  await type(ann, " later");
+  await shows(bob, "offline refused later");
+});
+
+test("the manual's repair follows a document to its copy, and ends when it is deleted", async () => {
+  const docId = freshPath();
+  const [ann, url] = [await open(docId), `${baseUrl}/docs/${docId}`];
+  await type(ann, "one");
+  const identity = (await head(docId)).headers.get("Stream-Identity");
+  const send = globalThis.fetch;
+  let [checks, refused, moving] = [0, 0, false];
+  vi.spyOn(globalThis, "fetch").mockImplementation((to, init) => {
+    if (init?.method !== "HEAD") return send(to, init);
+    return moving ? Promise.reject(new TypeError(`moving ${++refused}`)) : send(to, init).finally(() => checks++);
+  });
+  const ended = repair(ann, docId);
+  await eventually(() => expect(checks).toBeGreaterThan(1));
+  moving = true;
+  await eventually(() => expect(refused).toBeGreaterThan(0));
+  await tenaciousFetch(url, { method: "DELETE" });
+  await tenaciousFetch(url, { method: "PUT", headers: { "Stream-Identity": identity } });
+  moving = false;
+  const bob = await open(docId);
+  await shows(bob, "one");
+  await type(bob, " two");
+  await shows(ann, "one two");
+
+  await leave(bob);
+  await tenaciousFetch(url, { method: "DELETE" });
+  await ended;
+  expect((await head(docId)).status).toBe(404);
 });
