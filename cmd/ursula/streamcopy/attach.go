@@ -227,6 +227,9 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 		t.noteReplaced(recreated)
 		return outdatedf("the destination is a copy of an earlier stream of this name")
 	}
+	if err := t.checkGivenIdentity(source, target); err != nil {
+		return err
+	}
 	if t.replaced != recreated || target.ursula && target.tail == 0 && target.snapshotAt == "" && len(t.attributes) == 0 {
 		return nil
 	}

@@ -3,6 +3,9 @@ package streamcopy
 import (
 	"context"
 	"fmt"
+	"time"
+
+	"ursula/core/stream"
 )
 
 // errSameStream refuses a destination that is the source under another URL.
@@ -67,6 +70,44 @@ func (t *transfer) distinguish(ctx context.Context, source, target state) (err e
 	case t.sourceCreated == t.targetCreated:
 		t.targetCreated = 0 // the next attempt asks again
 		return errSameStream
+	}
+	return nil
+}
+
+// hasGivenIdentity reports whether the destination's creator has supplied its identity, as a copy does. Otherwise the server derives
+// it from the name and the creation time. The result is also true behind a proxy that renames streams, and for a stream that is
+// no younger than a deleted one, so it alone justifies no deletion.
+func (t *transfer) hasGivenIdentity(target state) bool {
+	created, err := time.Parse(time.RFC3339, target.Header.Get("Stream-Created-At"))
+	if err != nil || target.Identity == "" {
+		return false
+	}
+	list, err := t.destination.listing(t.name)
+	if err != nil {
+		return false
+	}
+	name, err := stream.MakeName(list.bucketName, decode(list.prefix))
+	derived := stream.Info{Name: name, Created: created.UnixMilli()}
+	return err == nil && target.Identity != derived.Identity()
+}
+
+// noteIdentity takes note of a destination that has the source's identity. An empty copy has no checkpoint, so this is all that
+// shows that another run has created it. A stream that the source was copied from has the same identity too, but was not given it.
+func (t *transfer) noteIdentity(source, target state) {
+	if source.Identity == "" || source.Identity != target.Identity {
+		return
+	}
+	t.inherited = true
+	if t.origin.endAt == "" && target.isEmpty() && !target.Closed && !t.alike && t.hasGivenIdentity(target) {
+		t.origin.made, t.origin.endAt = true, target.Next
+	}
+}
+
+// checkGivenIdentity refuses a destination that was given another identity than the source's, if it is empty or has the data of an
+// earlier source. It may be the copy of that source although no checkpoint says who created it.
+func (t *transfer) checkGivenIdentity(source, target state) error {
+	if source.Identity != "" && source.Identity != target.Identity && (target.isEmpty() || t.replaced == recreated) && t.hasGivenIdentity(target) {
+		return conflictf("the destination has the identity of another stream, such as an earlier source of this name")
 	}
 	return nil
 }

@@ -59,6 +59,60 @@ func TestARecreatedSourceGetsACopyWithItsIdentity(t *testing.T) {
 	}
 }
 
+// An empty copy has no checkpoint.
+func TestAnEmptyCopyOfAnEarlierSourceIsNotContinued(t *testing.T) {
+	for _, mayDelete := range []bool{false, true} {
+		from, to := newSites(t)
+		from.create("s/a%20b", asText, "")
+		newRun(from, to, mayDelete).finish(t, true)
+		from.do("DELETE", "s/a%20b", "")
+		from.create("s/a%20b", asText, "new")
+		newRun(from, to, mayDelete).finish(t, false, "identity of another stream", "delete the destination")
+		expect(t, "data", to.retained("s/a%20b"), "")
+
+		to.do("DELETE", "s/a%20b", "")
+		newRun(from, to, mayDelete).finish(t, true)
+		expect(t, "identity", to.identity("s/a%20b"), from.identity("s/a%20b"))
+	}
+}
+
+func TestACopyThatALaterRunFillsIsRecognized(t *testing.T) {
+	for _, recreate := range []bool{false, true} {
+		from, to := newSites(t)
+		from.create("s/doc", asText, "")
+		newRun(from, to, false).finish(t, true)
+		from.append("s/doc", "old")
+		newRun(from, to, false).finish(t, true)
+		from.do("DELETE", "s/doc", "")
+		if !recreate {
+			newRun(from, to, true).finish(t, true, "the copy was deleted")
+			expect(t, "status", to.try("HEAD", "s/doc", "").status, http.StatusNotFound)
+			continue
+		}
+		from.create("s/doc", asText, "new")
+		newRun(from, to, true).finish(t, true, "copied again")
+		expect(t, "identity", to.identity("s/doc"), from.identity("s/doc"))
+		expect(t, "data", to.retained("s/doc"), "new")
+	}
+}
+
+// The second destination is the original of its source, so the two have one identity.
+func TestAnEmptyStreamOfTheUserIsFilledAndNeverDeleted(t *testing.T) {
+	for _, original := range []bool{false, true} {
+		from, to := newSites(t)
+		if to.create("s/a%20b", asText, ""); original {
+			newRun(to, from, false).finish(t, true)
+		} else {
+			from.create("s/a%20b", asText, "")
+		}
+		from.append("s/a%20b", "data")
+		newRun(from, to, true).finish(t, true)
+		from.do("DELETE", "s/a%20b", "")
+		newRun(from, to, true).finish(t, false, "not known to have created it")
+		expect(t, "data", to.retained("s/a%20b"), "data")
+	}
+}
+
 func TestASourceThatIsRecreatedWhileItsCopyIsCreated(t *testing.T) {
 	from, to := newSites(t)
 	from.create("s/doc", asText, "old")

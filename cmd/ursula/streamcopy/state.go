@@ -128,6 +128,9 @@ func (s state) past() past {
 	return past{s.Identity, s.Header.Get("Stream-Created-At"), s.first, s.snapshot, s.snapshotDigest, s.needsFold()}
 }
 
+// isEmpty reports whether the stream is known never to have had data.
+func (s state) isEmpty() bool { return s.conditional && !s.migrated && s.tail == 0 }
+
 // needsSnapshot reports whether the server refuses a read from the beginning, because a snapshot replaces trimmed data.
 func (s state) needsSnapshot() bool { return s.first > 0 && s.snapshotAt != "" }
 

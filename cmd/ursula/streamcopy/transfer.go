@@ -163,7 +163,7 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 
 // update copies what the destination lacks.
 func (t *transfer) update(ctx context.Context, source, target state, d depth) error {
-	t.inherited = t.inherited || source.Identity != "" && source.Identity == target.Identity
+	t.noteIdentity(source, target)
 	if t.mirror != nil && (!t.continues(source, target) || t.hasEarlierIdentity(source, target) || t.isAltered(source, target, d)) {
 		t.mirror = nil
 	}
