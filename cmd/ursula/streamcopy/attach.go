@@ -29,10 +29,11 @@ func (t *transfer) openDestination(ctx context.Context, source state) (state, er
 	if errors.Is(err, client.ErrGone) {
 		return target, failuref("the destination is deleted, but forks keep its name in use: %w", err)
 	}
-	if err == nil {
-		t.identify(target)
+	if err != nil {
+		return target, t.destination.explain(ctx, t.name, err)
 	}
-	return target, err
+	t.identify(target)
+	return target, nil
 }
 
 // identify forgets what was known of the destination if that is another stream now.
@@ -115,8 +116,12 @@ func (t *transfer) loadOrigin(ctx context.Context, target state) error {
 
 // attach aligns the destination with the first byte that the source retains, from where both are then compared.
 func (t *transfer) attach(ctx context.Context, source, target state) error {
+	known := t.origin.end
 	if err := t.loadOrigin(ctx, target); err != nil {
 		return err
+	}
+	if t.origin.end > max(known, target.tail) { // another run has appended since the HEAD
+		return errChanged
 	}
 	if err := t.checkHistory(ctx, source, target); err != nil {
 		return err

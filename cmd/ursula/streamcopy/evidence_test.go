@@ -204,3 +204,40 @@ func TestAShortPageIsReadAgain(t *testing.T) {
 		expect(t, "copy", fmt.Sprint(to.retained("s/a"), " ", cut), "first and last true")
 	}
 }
+
+func TestAnotherRunAppendsBeforeTheCheckpointIsRead(t *testing.T) {
+	from, to := newSites(t)
+	from.create("s/a", asText, "one")
+	newRun(from, to, false, "a").finish(t, true)
+	from.append("s/a", "two")
+	from.compact("s/a", "state")
+	from.append("s/a", "three")
+	overtaken := false
+	to.around = func(r *http.Request, serve func() *http.Response) (*http.Response, error) {
+		if r.Method == "POST" && !overtaken {
+			overtaken = true
+			newRun(from, to, false, "a").finish(t, true)
+		}
+		return serve(), nil
+	}
+	newRun(from, to, false, "a").finish(t, true)
+	expect(t, "copy", fmt.Sprint(to.bootstrap("s/a"), " ", overtaken), "state|three true")
+}
+
+func TestANameWithoutAShortURL(t *testing.T) {
+	for _, name := range []string{"streams", strings.Repeat("x", 200)} {
+		from, to := newSites(t)
+		for s, paths := range map[*site][]string{from: {"/old-bucket", "/v1/buckets/old-bucket/stream/" + name}, to: {"/new-bucket"}} {
+			for _, path := range paths {
+				r, _ := http.NewRequestWithContext(t.Context(), "PUT", "http://"+s.host+path, http.NoBody)
+				if response, err := s.RoundTrip(r); err != nil || response.StatusCode != http.StatusCreated {
+					t.Fatal(path, response, err)
+				}
+			}
+		}
+		inBuckets(from, to).finish(t, false, "use /v1/buckets/old-bucket/stream/")
+		r := inBuckets(from, to)
+		r.From.URL.Path = "/v1/buckets/old-bucket/stream/"
+		r.finish(t, false, "use /v1/buckets/new-bucket/stream/")
+	}
+}

@@ -208,6 +208,25 @@ func (l listing) linked(ctx context.Context, yield func(listed, error) bool) {
 	}
 }
 
+func (l listing) noShortURL() error {
+	return failuref("this stream has no URL below /%s/: use /v1/buckets/%[1]s/stream/ in its place", l.bucketName)
+}
+
+// explain replaces the error of a HEAD if the URL is a short one of Ursula that cannot name the stream.
+func (l *Location) explain(ctx context.Context, name string, cause error) error {
+	if !errors.Is(cause, client.ErrProtocol) && !hasStatus(cause, http.StatusBadRequest) {
+		return cause
+	}
+	list, err := l.listing(name)
+	if err != nil || list.inRoot || client.HasShortURL(list.bucketName, decode(list.prefix)) {
+		return cause
+	}
+	if _, _, err := list.bucket.Lookup(ctx, decode(list.prefix)); err != nil { // it may be another server
+		return cause
+	}
+	return list.noShortURL()
+}
+
 // confirmGone fails unless a stream whose request was refused does not exist. A server answers 404 also to a client that may
 // not know of the stream, but it lists names only for a client that may read all of them. A proxy may answer 410 to
 // anything, so that counts only with Ursula's problem document.
@@ -230,7 +249,7 @@ func (l *Location) confirmGone(ctx context.Context, name string, refusal error) 
 		case err != nil && !hasCode(err, bucketNotFound):
 			return doubt(err)
 		case err == nil && s.name == "" && !list.inRoot && !client.HasShortURL(list.bucketName, s.state.Name):
-			return failuref("this stream has no URL below /%s/: use /v1/buckets/%[1]s/stream/ in its place", list.bucketName)
+			return list.noShortURL()
 		case err == nil && s.name == "":
 			return fmt.Errorf("%v, although it is listed: %w", refusal, errChanged)
 		}

@@ -124,7 +124,7 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 	case hasStatus(err, http.StatusUnauthorized):
 		return fmt.Errorf("%w (the source's token is in URSULA_SOURCE_TOKEN)", err)
 	case err != nil:
-		return err
+		return t.source.explain(ctx, t.name, err)
 	case t.deleted:
 		if t.origin.incarnation == 0 { // otherwise checkHistory can tell it from a restored one
 			t.noteReplaced(recreated)
