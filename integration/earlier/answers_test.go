@@ -2,6 +2,8 @@ package earlier
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -18,6 +20,17 @@ type answer struct {
 	Status int               `json:"status"`
 	Header map[string]string `json:"header"`
 	Body   []byte            `json:"body"`
+
+	digestStart, retained string
+}
+
+// restarted reports whether the digest of a trimmed JSON stream is that of exactly its retained messages. The daily scrub
+// restarts such a digest, and is due at once on a directory that is older than a day.
+func (a answer) restarted() bool {
+	lines := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(string(a.Body), "["), "]"), ",\n", "\n") + "\n"
+	sum := sha256.Sum256([]byte(lines))
+	position, _ := wire.Position(a.retained)
+	return position > 0 && a.digestStart == a.retained && a.Header["Stream-Digest"] == "sha-256=:"+base64.StdEncoding.EncodeToString(sum[:])+":"
 }
 
 // promised are the headers that no build may change for a stream that is there.
@@ -57,7 +70,7 @@ func (w writer) ask(path string) answer {
 	if !read.OK() {
 		return a // the words of an error may change
 	}
-	a.Body = read.Body
+	a.Body, a.digestStart, a.retained = read.Body, head.Header.Get("Stream-Digest-Start"), head.Header.Get("Stream-Retained-Offset")
 	for _, header := range []http.Header{read.Header, head.Header} {
 		for _, name := range promised() {
 			if value := header.Get(name); value != "" {
@@ -90,7 +103,7 @@ func require(t *testing.T, client *wire.Client, answers []answer) {
 			t.Errorf("%s: %d with %d bytes, was %d with %d bytes", want.Path, got.Status, len(got.Body), want.Status, len(want.Body))
 		}
 		for name, value := range want.Header {
-			if got.Header[name] != value {
+			if got.Header[name] != value && !(name == "Stream-Digest" && got.restarted()) {
 				t.Errorf("%s: %s is %q, was %q", want.Path, name, got.Header[name], value)
 			}
 		}
