@@ -116,9 +116,16 @@ func TestRunbooksAfterLosses(t *testing.T) {
 	d.instances["c"].run(command)
 	d.expect("1")
 	d.instances["c"].kept(1)
-	if said := d.instances["c"].run(command); !strings.Contains(said, "nothing was changed") {
-		t.Errorf("a repeated recovery says:\n%s", said)
-	}
+	await(t, func(context.Context) error { // it is refused while a group has an election
+		said, err := d.instances["c"].shell(command).CombinedOutput()
+		if err != nil && strings.Contains(string(said), "the cluster also has data on") {
+			return fmt.Errorf("a repeated recovery: %w: %s", err, said)
+		}
+		if err != nil || !strings.Contains(string(said), "nothing was changed") {
+			t.Errorf("a repeated recovery: %v:\n%s", err, said)
+		}
+		return nil
+	})
 
 	d.append("2")
 	var down sync.WaitGroup
