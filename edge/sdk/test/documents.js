@@ -29,7 +29,7 @@ export async function openOfficial(t, { url }, state) {
   const [baseUrl, docId] = url.split("/docs/");
   const provider = new (tool("@durable-streams/y-durable-streams").YjsProvider)({ doc, baseUrl, docId, awareness, headers: { Authorization: `Bearer ${token}` } });
   t.after(async () => (await provider.disconnect(), provider.destroy(), doc.destroy()));
-  await until(() => provider.synced);
+  await until(async () => (await provider.connect(), provider.synced)); // it gives up after one failed request
   return { doc, provider, awareness };
 }
 

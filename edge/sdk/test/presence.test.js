@@ -201,6 +201,7 @@ test("yjs: the official provider and the SDK's see each other", newer, async (t)
   await until(() => ann.posts().length > 0);
   const official = await openOfficial(t, stream, { name: "ben", value: "x".repeat(300) });
   const ben = rosters.yjs(official.doc, "ben", official.awareness);
+  await until(() => "ann" in ben.all() || (ann.set("é😀"), false)); // the official provider subscribes after its first message, and may miss the answer
   await Promise.all([ann, ben].map((client) => sees(client, { ann: "é😀", ben: "x".repeat(300) })));
   ben.set(2);
   await sees(ann, { ann: "é😀", ben: 2 });
