@@ -197,6 +197,9 @@ function repair(editor, docId) {
 test("the manual's repair sends the edits and the cursor that the provider has dropped", async () => {
   const docId = freshPath();
   const [ann, bob] = [await open(docId, { cursors: true }), await open(docId)];
+  ann.doc.getText("appendix").insert(0, prose("", 50_000));
+  await ann.provider.flush();
+  const before = parseInt(await tail(docId), 10);
   repair(ann, docId);
   ann.awareness.setLocalState({ at: 1 });
   const leaving = ann.provider.disconnect();
@@ -213,6 +216,7 @@ test("the manual's repair sends the edits and the cursor that the provider has d
   await shows(bob, "offline refused");
   await type(ann, " later");
   await shows(bob, "offline refused later");
+  expect(parseInt(await tail(docId), 10) - before).toBeLessThan(10_000); // it has not sent the appendix again
 });
 
 test("the manual's repair follows a document to its copy, and ends when it is deleted", async () => {
