@@ -13,10 +13,10 @@ const [firstSeed, lastSeed = firstSeed] = (process.env.URSULA_MODEL_SEEDS ?? "1-
 assert.ok(Number.isSafeInteger(firstSeed) && lastSeed >= firstSeed, "URSULA_MODEL_SEEDS is a number, or a range such as 1-100");
 const historiesPerSeed = 5;
 
-// The provider's long pauses are shortened, so that they end within a history. Its timeouts of 5 s stay, or a busy machine would exceed them.
+// The provider's long pauses are shortened, so that they end within a history. Its timeouts of 5 and 10 s stay, or a busy machine would exceed them.
 for (const name of ["setTimeout", "setInterval"]) {
   const real = globalThis[name];
-  globalThis[name] = (callback, ms, ...args) => real(callback, ms < 1000 || (ms > 4000 && ms < 10_000) ? ms : ms / 50, ...args);
+  globalThis[name] = (callback, ms, ...args) => real(callback, ms < 1000 || (ms > 4000 && ms <= 10_000) ? ms : ms / 50, ...args);
 }
 
 // With the setting `muted`, tabs do not hear of each other, as when they are frozen or in different processes.
