@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -120,16 +123,37 @@ func (s *sickCluster) outage(fault sickness) {
 
 // slowdown reports p99 before the fault, and from sickGrace after its start.
 func (s *sickCluster) slowdown(fault sickness) {
-	before := p99(s.load(sickSample))
+	before := s.sample("before")
 	defer fault(s.Cluster, s.sick)()
 	s.load(sickGrace)
 	s.b.ReportMetric(s.sick.Metric("ursula_groups_leading"), "groups-led")
-	latencies := s.load(sickSample)
-	s.b.ReportMetric(longestRun(latencies), "slow-in-a-row")
-	after := p99(latencies)
-	s.b.ReportMetric(before, "ms-p99-before")
-	s.b.ReportMetric(after, "ms-p99-after")
+	s.sample("after")
 	s.b.ReportMetric(max(2*before, before+10), "ms-goal")
+}
+
+// sample reports and returns p99. It also reports the CPU time that the hypervisor took meanwhile, a tenth of which
+// triples the p99 of a healthy cluster.
+func (s *sickCluster) sample(name string) float64 {
+	stolenBefore, allBefore := s.cpuTicks()
+	result := p99(s.load(sickSample))
+	stolen, all := s.cpuTicks()
+	s.b.ReportMetric(100*(stolen-stolenBefore)/(all-allBefore), "%-stolen-"+name)
+	s.b.ReportMetric(result, "ms-p99-"+name)
+	return result
+}
+
+func (s *sickCluster) cpuTicks() (stolen, all float64) {
+	stat, err := os.ReadFile("/proc/stat")
+	if err != nil {
+		s.b.Fatal(err)
+	}
+	for _, field := range strings.Fields(string(stat))[1:9] { // stolen time is the eighth
+		if stolen, err = strconv.ParseFloat(field, 64); err != nil {
+			s.b.Fatal(err)
+		}
+		all += stolen
+	}
+	return stolen, all
 }
 
 // flapping reports in how many of three recoveries the node got leaderships back.
@@ -178,19 +202,6 @@ func appendOrRead(ctx context.Context, client *wire.Client, stream string, appen
 		err = fmt.Errorf("%s: %v", stream, reply)
 	}
 	return err
-}
-
-// longestRun returns the most consecutive requests that took over 20 ms. A sick node delays only some, so a long run
-// means that the machine or its disk has stalled.
-func longestRun(latencies []time.Duration) (longest float64) {
-	run := 0.0
-	for _, took := range latencies {
-		if run++; took <= 20*time.Millisecond {
-			run = 0
-		}
-		longest = max(longest, run)
-	}
-	return longest
 }
 
 // p99 returns milliseconds.
