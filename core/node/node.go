@@ -317,6 +317,9 @@ func (n *Node) Ready(ctx context.Context) error {
 		step := fmt.Sprintf("waiting for group %d", g.ID)
 		if g.Raft != nil {
 			step = fmt.Sprintf("waiting for a majority of the voters of group %d: %s", g.ID, strings.Join(g.Raft.View().Voters, ", "))
+			if leader, _ := g.Raft.Leader(); leader != "" && !g.Raft.Leads() {
+				step = fmt.Sprintf("catching up with node %s, the leader of group %d", leader, g.ID)
+			}
 		}
 		n.options.Starting(step)
 		if err := g.Engine.Confirm(ctx); err != nil && n.groups.At(g.ID) == g {
