@@ -67,7 +67,7 @@ func TestAReplacedObjectIsNeverMixed(t *testing.T) {
 }
 
 // TestDeletionsDoNotWaitLongForADeadPeer deletes more than may go on in the
-// background.
+// background. No flush runs during a deletion, so a long wait would get appends refused.
 func TestDeletionsDoNotWaitLongForADeadPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, began := newMesh(t, 3), time.Now()
@@ -78,7 +78,7 @@ func TestDeletionsDoNotWaitLongForADeadPeer(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(began); took != 20*time.Second || b.Background() != 8 {
+		if took := time.Since(began); took != 200*time.Millisecond || b.Background() != 8 {
 			t.Fatalf("took %v, %d in the background", took, b.Background())
 		}
 	})

@@ -239,9 +239,12 @@ func (f *flight) end() {
 	close(f.done)
 }
 
-// tellTimeout is how long Delete waits for peers, so that the next read does not find
-// the object at one of them.
-const tellTimeout = time.Second
+// Delete waits for the peers, so that the next read does not find the object at one of them: up to tellTimeout for a majority,
+// and for the rest as long again and stragglerGrace. No flush runs meanwhile, so a sick peer must not cost more.
+const (
+	tellTimeout    = time.Second
+	stragglerGrace = 10 * time.Millisecond
+)
 
 // Delete implements objstore.Store. The local copy goes first, then the peers are
 // told; none of them can make it fail, or keep it for more than a moment. A peer
@@ -255,10 +258,14 @@ func (b *Store) Delete(ctx context.Context, key string) error {
 		f.end()
 		return err
 	}
-	r := b.ask(context.WithoutCancel(ctx), b.peers(key), func(ctx context.Context, peer string) error {
+	peers, began := b.peers(key), time.Now()
+	r := b.ask(context.WithoutCancel(ctx), peers, func(ctx context.Context, peer string) error {
 		return b.remote.Delete(ctx, peer, key)
 	})
 	waiting, cancel := context.WithTimeout(ctx, tellTimeout)
+	defer cancel()
+	_ = r.await(waiting, (len(peers)+1)/2)
+	waiting, cancel = context.WithTimeout(waiting, time.Since(began)+stragglerGrace)
 	defer cancel()
 	r.all(waiting)
 	b.leave(f, r, true)
