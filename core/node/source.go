@@ -17,8 +17,8 @@ import (
 )
 
 // source reads the rest of a page. Each piece has its own plan and pin, so a slow reader delays neither the deletion of cold
-// objects nor the release of memory. If the stream is deleted meanwhile, its bytes in memory are read to the end; the page
-// ends with an error where they are in cold objects that are gone.
+// objects nor the release of memory. If the stream is deleted meanwhile, its bytes in memory are read to the end, unless memory
+// is short; the page ends with an error where they are gone.
 type source struct {
 	reader  *reader
 	held    *replica.Group // the local replica that holds the stream; nil if another node does

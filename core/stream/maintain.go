@@ -44,10 +44,11 @@ func (m *Machine) Due(now, grace int64, limit int) (due []Name, next int64) {
 // log: Evict does not run during replay, and the log may be much larger than the memory.
 func (m *Machine) KeepFlushed(keep bool) { m.local.dropFlushed = !keep }
 
-// Evict frees about target bytes of memory, and returns the number of bytes freed. It works in two steps:
+// Evict frees about target bytes of memory, and returns the number of bytes freed. It works in three steps:
 //   - A trim leaves bytes in memory if a response in progress has pinned them. Evict drops all such bytes, because slow
 //     readers must not hold memory that appends need.
 //   - It drops hot bytes that are already flushed, the earliest flush first, until it has reached the target.
+//   - If that is not enough, it drops removed streams that are pinned, which no flush can free. Their responses fail.
 func (m *Machine) Evict(target int64) (freed int64) {
 	for _, h := range m.local.pins {
 		freed += h.evict()
@@ -63,6 +64,11 @@ func (m *Machine) Evict(target int64) (freed int64) {
 		s, _ := m.streams.Get(c.name)
 		s = m.unshared(s)
 		freed += int64(s.hot.Drop(c.to))
+	}
+	for _, h := range m.local.pins {
+		if freed < target && h.removed != nil && h.removed.hot.Size() > 0 {
+			freed, h.removed = freed+int64(h.removed.hot.Size()), nil
+		}
 	}
 	m.local.memory -= freed
 	return freed

@@ -14,7 +14,7 @@ import (
 // pin. The code that runs the child's machine must find such pins with Machine.Pinned, and release them later.
 type pin struct {
 	readers int
-	removed *state      // the stream's last state; nil until it is removed
+	removed *state      // the stream's last state; nil until it is removed, and after Evict has dropped it
 	trimmed []untrimmed // oldest first
 	copyID  uint64      // for a fork: the incarnation of its private copy of inherited bytes, if that is pinned too
 }
@@ -76,7 +76,7 @@ func (m *Machine) Unpin(id uint64) {
 }
 
 // keep saves a removed stream in its pin, so that responses in progress can finish reading it. It does nothing if the
-// stream is not pinned. The stream's hot bytes count toward l.memory until the stream is unpinned.
+// stream is not pinned. The stream's hot bytes count toward l.memory until the stream is unpinned or evicted.
 func (l *local) keep(s *state) {
 	if h := l.pins[s.id]; h != nil {
 		h.removed = s
