@@ -44,13 +44,22 @@ func newLink[C carrier](t *Transport, dial func(context.Context, *traffic) (C, e
 	}
 }
 
+// redialWait is how long get waits for an attempt after a failure. Attempts to reach a silent peer take seconds each, and the
+// caller may have another peer to ask.
+const redialWait = 250 * time.Millisecond
+
 // get returns the connection. It waits for an attempt that is under way, not for the next
 // one, and no longer than until over is closed.
 func (l *link[C]) get(ctx context.Context, over <-chan struct{}) (C, error) {
 	c, up, dialing, err := l.look()
 	if !up && dialing != nil {
+		var late <-chan time.Time
+		if err != nil {
+			late = time.After(redialWait)
+		}
 		select {
 		case <-dialing:
+		case <-late:
 		case <-over:
 			return c, unreachable(errOver)
 		case <-ctx.Done():
