@@ -80,6 +80,20 @@ func TestPowerLossIsSilentUntilTheMachineBoots(t *testing.T) {
 	})
 }
 
+func TestPowerLossLeavesNoGapInAConnection(t *testing.T) {
+	connected(t, func(t *testing.T, client, server *conn) {
+		for _, delay := range []time.Duration{0, time.Hour, 0} {
+			server.host.mu.Lock()
+			server.deliver([]byte(delay.String()), delay)
+			server.host.mu.Unlock()
+			time.Sleep(time.Second)
+		}
+		server.host.kill(true)
+		client.host.boot(server.host.ip)
+		expect(t, client, "0s", syscall.ECONNRESET)
+	})
+}
+
 func TestCrashedServerHasNoEffect(t *testing.T) {
 	t.Parallel()
 	p := NewPlan(1, 0)

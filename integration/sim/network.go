@@ -140,7 +140,10 @@ func (h *host) kill(powerLoss bool) {
 	}
 	for c := range h.conns {
 		if c.host == h && powerLoss {
-			c.peer.inbox = slices.DeleteFunc(c.peer.inbox, func(s segment) bool { return s.due.After(time.Now()) })
+			// A segment that is due may follow one that is not. TCP delivers nothing after a gap.
+			if lost := slices.IndexFunc(c.peer.inbox, func(s segment) bool { return s.due.After(time.Now()) }); lost >= 0 {
+				c.peer.inbox = c.peer.inbox[:lost]
+			}
 			c.close(syscall.ECONNRESET)
 		} else if c.host == h {
 			c.close(io.EOF)
