@@ -234,12 +234,13 @@ func (s *Set) LeaderOfHome(home string) (id string, here bool) {
 	return id, id == s.o.NodeID
 }
 
-// Through calls ask with s.At(id), and again if a local replica begins or ceases to serve meanwhile.
+// Through calls ask with s.At(id), and again if a local replica begins or ceases to serve meanwhile. It does not
+// repeat a command that may have taken effect.
 func Through[T any](s *Set, id uint32, ask func(*Group) (T, error)) (T, error) {
 	for {
 		g := s.At(id)
 		answer, err := ask(g)
-		if !errors.Is(err, group.ErrShutdown) || s.At(id) == g {
+		if !errors.Is(err, group.ErrShutdown) || errors.Is(err, group.ErrUnknownOutcome) || s.At(id) == g {
 			return answer, err
 		}
 	}
