@@ -31,6 +31,7 @@ const noteTimeout = 30 * time.Second
 // Node is what a Manager needs from the open node.
 type Node struct {
 	Catalog peerstore.Catalog
+	CatchUp func(ctx context.Context, key string) error // see peerstore.MirrorOptions
 	Leads   func(group uint32) bool
 	Groups  func() int
 	// Identity returns the identity with which the cluster claims stores.

@@ -122,7 +122,7 @@ func (p *Peers) withPeerReads(local objstore.Store) objstore.Store {
 func (p *Peers) start(ctx context.Context, n Node) {
 	p.node = n
 	mirror := peerstore.NewMirror(peerstore.MirrorOptions{
-		Local: p.own, Remote: p.client, Peers: p.Holders, Catalog: mirrored{n.Catalog, p}, Logger: p.log,
+		Local: p.own, Remote: p.client, Peers: p.Holders, Catalog: mirrored{n.Catalog, p}, CatchUp: n.CatchUp, Logger: p.log,
 		Pushed: func() bool { return !p.joining() }, Fetches: p.stores.options.Receivers / 2,
 	})
 	p.mirror.Store(mirror)

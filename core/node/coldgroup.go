@@ -395,6 +395,30 @@ func (c Catalog) Forgotten(key string) (forgotten bool) {
 	return forgotten
 }
 
+// catchUpTimeout bounds CatchUp.
+const catchUpTimeout = 5 * time.Second
+
+// CatchUp returns nil once the replicas that refer to an object have applied all that was committed before the call. A replica that
+// lags may still refer to an object that was rightly deleted.
+func (c Catalog) CatchUp(ctx context.Context, key string) error {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	id, ok := coldobject.ParseKey(key)
+	for _, g := range c.Groups.All() {
+		refers := false
+		if ok && g.ID >= id.Group {
+			g.View(func(m *stream.Machine) { refers = m.Refers(id.In(g.ID)) })
+		}
+		if !refers {
+			continue
+		}
+		if err := g.Engine.Confirm(ctx); err != nil {
+			return fmt.Errorf("group %d: %w", g.ID, err)
+		}
+	}
+	return nil
+}
+
 // Verify implements peerstore.Catalog.
 func (c Catalog) Verify(key string, content []byte) error {
 	id, ok := coldobject.ParseKey(key)

@@ -85,7 +85,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	}
 	s.flusher = cold.NewFlusher(flushing)
 	s.Groups = s
-	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots}
+	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp}
 	return nil
 }
 

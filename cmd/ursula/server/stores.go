@@ -79,7 +79,7 @@ func (s *Server) startStores() (err error) {
 	}
 	groups := n.ReplicaSet()
 	s.stores.Start(stores.Node{
-		Catalog: node.Catalog{Groups: groups}, Leads: groups.Leads, Groups: n.Groups,
+		Catalog: node.Catalog{Groups: groups}, CatchUp: node.Catalog{Groups: groups}.CatchUp, Leads: groups.Leads, Groups: n.Groups,
 		Identity: parts.Identity.Read, Lineage: parts.Groups.Lineage, KeepsBackup: parts.Backups.Keeps,
 	})
 	s.startMonitor(&health.Node{

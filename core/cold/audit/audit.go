@@ -51,13 +51,15 @@ type Groups interface {
 	TakeDamage() []cold.Damage
 }
 
-// Options configure an audit. All fields except Roots are required.
+// Options configure an audit. All fields except Roots and CatchUp are required.
 type Options struct {
 	Groups  Groups
 	Objects objstore.Store       // the store that reads use
 	Roots   objstore.Conditional // nil without a manifest, which disables spot checks
 	Every   time.Duration        // time between spot checks, and between rechecks of confirmed losses
 	Log     *slog.Logger
+	// CatchUp waits until the replicas that refer to an object are up to date.
+	CatchUp func(ctx context.Context, key string) error
 }
 
 // Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged. The zero value is
@@ -224,9 +226,20 @@ func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
 	}
 	err := c.read(ctx, id, d)
 	if damage := new(coldobject.CorruptionError); errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
-		return true, nil
+		return c.stillNeeded(ctx, id, d.Key)
 	}
 	return false, err
+}
+
+// stillNeeded is needed, after the replicas have caught up.
+func (c *checker) stillNeeded(ctx context.Context, id coldobject.ID, key string) (bool, error) {
+	if c.CatchUp == nil {
+		return true, nil
+	}
+	if err := c.CatchUp(ctx, key); err != nil {
+		return false, err
+	}
+	return c.needed(ctx, id, key)
 }
 
 // needed reports whether this node needs an object. It does in two cases:

@@ -23,6 +23,7 @@ type leader struct {
 	mu           sync.Mutex
 	needed       []coldobject.ID
 	checkpointed bool
+	catchUp      func(context.Context, string) error
 }
 
 func (l *leader) need(ids ...coldobject.ID) {
@@ -51,7 +52,7 @@ func audited(t *testing.T, l *leader) (*Auditor, *dirstore.Store) {
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		a.Run(ctx, Options{Groups: l, Objects: store, Roots: store, Every: every, Log: slog.New(slog.DiscardHandler)})
+		a.Run(ctx, Options{Groups: l, Objects: store, Roots: store, Every: every, CatchUp: l.catchUp, Log: slog.New(slog.DiscardHandler)})
 	})
 	t.Cleanup(func() { stop(); running.Wait(); store.Close() })
 	return a, store
@@ -97,6 +98,27 @@ func TestOnlyNeededObjectsAreFindings(t *testing.T) {
 		requireLost(t, a, every, deleted.Key())
 		l.need(present, restored)
 		requireLost(t, a, every)
+	})
+}
+
+func TestALaggingReplicaReportsNoLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		deleted, undecided, lost := coldobject.ID{Object: 1}, coldobject.ID{Object: 2}, coldobject.ID{Object: 3}
+		l := &leader{needed: []coldobject.ID{deleted, undecided, lost}}
+		l.catchUp = func(_ context.Context, key string) error {
+			if key == undecided.Key() {
+				return context.DeadlineExceeded
+			}
+			if key == deleted.Key() {
+				l.need(undecided, lost)
+			}
+			return nil
+		}
+		a, _ := audited(t, l)
+		for _, id := range l.Objects(0) {
+			a.NotFound(id.Key())
+		}
+		requireLost(t, a, 3*checkEvery, lost.Key())
 	})
 }
 

@@ -243,7 +243,8 @@ func (m *Mirror) fetch(ctx context.Context, w want) landing {
 		return err
 	})
 	if err != nil {
-		return landing{want: w, err: err, nowhere: asked > 0 && asked == answered}
+		nowhere, catchUp := asked > 0 && asked == answered, m.options.CatchUp
+		return landing{want: w, err: err, nowhere: nowhere && (catchUp == nil || catchUp(ctx, w.key) == nil)}
 	}
 	return landing{want: w, bytes: int64(len(content)), err: m.options.Local.Put(ctx, w.key, content)}
 }

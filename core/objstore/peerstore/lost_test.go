@@ -1,9 +1,13 @@
 package peerstore_test
 
 import (
+	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"ursula/core/objstore/peerstore"
 )
 
 // TestWhatNobodyHasIsTold has objects of which no peer has a good copy: one never
@@ -71,6 +75,33 @@ func TestWhatIsDeletedMeanwhileIsNotLost(t *testing.T) {
 		after(0)
 		if got := c.mirror.Stats(); got.Missing != 0 || got.Lost != 0 || !got.Whole() {
 			t.Fatalf("%+v", got)
+		}
+	})
+}
+
+// A node that returns after a pause still names objects that the others have deleted.
+func TestALaggingStateLosesNothing(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *cluster) {
+		var current atomic.Bool
+		c.mirror = peerstore.NewMirror(peerstore.MirrorOptions{
+			Local: c.local, Remote: c.mesh, Peers: c.peers("1"), Catalog: c.state,
+			CatchUp: func(_ context.Context, key string) error {
+				if !current.Load() {
+					return context.DeadlineExceeded
+				}
+				c.drop(key, false)
+				return nil
+			},
+		})
+		c.commit("g/a.x")
+		c.run()
+		if got := c.mirror.Stats(); got.Missing != 1 || got.Lost != 0 {
+			t.Fatalf("while it lags: %+v", got)
+		}
+		current.Store(true)
+		after(time.Minute)
+		if got := c.mirror.Stats(); got.Missing != 0 || got.Lost != 0 {
+			t.Fatalf("after it has caught up: %+v", got)
 		}
 	})
 }

@@ -32,6 +32,8 @@ type MirrorOptions struct {
 	Catalog Catalog
 	Logger  *slog.Logger // nil discards
 
+	// CatchUp waits until the Catalog is up to date about an object. No object counts as lost before that. Optional.
+	CatchUp func(ctx context.Context, key string) error
 	// Settle is how long after a Kick the mirror looks: a push under way may
 	// bring meanwhile what would else be fetched. 0 means DefaultSettle.
 	Settle time.Duration
