@@ -46,7 +46,7 @@ func rules() []rule {
 			"a Raft snapshot is bytes to its store"},
 		{"ursula/core/store/...", []string{"net/...", "ursula/core/httpapi/...", "ursula/core/node/...", "ursula/core/replication/..."}, nil,
 			"nodes, edges and Lambda implement the interface to streams, and HTTP is one of its callers"},
-		{"ursula/core/storage/vfs/...", []string{"ursula/..."}, []string{"ursula/core/storage/vfs/...", "ursula/core/base/backoff", "ursula/core/base/bitflip"},
+		{"ursula/core/storage/vfs/...", []string{"ursula/..."}, []string{"ursula/core/storage/vfs/...", "ursula/core/base/backoff", "ursula/core/base/bitflip", "ursula/core/base/iolock"},
 			"files know no records"},
 		{"ursula/core/storage/journal/...", []string{"ursula/...", "net/..."}, []string{"ursula/core/storage/journal/...", "ursula/core/storage/vfs/...", "ursula/core/base/bitflip", "ursula/core/base/iolock", "ursula/core/base/stats"},
 			"the journal stores bytes of groups; Raft and streams are above it"},
@@ -162,9 +162,9 @@ const simulation = "ursula/integration/sim"
 // breach returns the reason why pkg must not import imported, "" if it may.
 func breach(pkg, imported string) string {
 	// Any package of the product may have assertions and report newer formats, and any but the state machine may have delay and
-	// failure points.
+	// failure points, and be paced.
 	if product := !matches("ursula/integration/...", pkg); product && (imported == "ursula/core/base/formats" ||
-		imported == "ursula/core/base/invariants" || imported == "ursula/core/base/buggify" && !matches("ursula/core/stream/...", pkg)) {
+		imported == "ursula/core/base/invariants" || (imported == "ursula/core/base/buggify" || imported == "ursula/core/base/pacer") && !matches("ursula/core/stream/...", pkg)) {
 		return ""
 	}
 	for _, r := range rules() {

@@ -249,7 +249,7 @@ func (m *Manager) Stop() error {
 
 func (m *Manager) moveOptions(from objstore.Location, former, present objstore.Store) moving.Options {
 	o := moving.Options{
-		Present: present, Former: former, FormerFirst: !from.Shared(), MaxObject: peerstore.DefaultMaxObject,
+		Present: present, Former: former, FormerFirst: !from.Shared(), MaxObject: peerstore.DefaultMaxObject, Pacer: m.options.Pacer,
 		Owns: manifest.IsStoreKey, Moves: isColdObject, Backups: manifest.BackupsPrefix,
 		Records: func(key string) bool {
 			return manifest.IsStoreKey(key) && !isColdObject(key) && !manifest.IsBackupKey(key)

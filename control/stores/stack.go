@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 
 	"ursula/control/placement"
+	"ursula/core/base/pacer"
 	"ursula/core/cold/audit"
 	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
@@ -29,8 +30,9 @@ const (
 
 // Options configure the stores of one server.
 type Options struct {
-	FS   vfs.FS
-	Data string // the data directory; an edge has none
+	Pacer *pacer.Pacer // optional
+	FS    vfs.FS
+	Data  string // the data directory; an edge has none
 
 	Store    objstore.Location // the present store
 	Local    bool              // the data directory was chosen explicitly, so it may replace another store
@@ -111,7 +113,7 @@ func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects obj
 	case !l.Shared():
 		return records, records, nil
 	}
-	cache.KeepFree, cache.Memory = s.options.KeepFree, s.options.CacheMemory
+	cache.KeepFree, cache.Memory, cache.Pacer = s.options.KeepFree, s.options.CacheMemory, s.options.Pacer
 	cached, err := blockcache.Open(records, cache)
 	if err != nil {
 		return nil, nil, err

@@ -39,7 +39,7 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 // date.
 func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	p := r.published
-	p.due = time.Now().Add(cp.manifest.Interval)
+	p.due, p.periodic = time.Now().Add(cp.manifest.Interval), true
 	applied := r.Applied()
 	if age := time.Since(time.UnixMilli(p.root.Full)); len(p.root.Tables) > 1 && age.Abs() > cp.manifest.Rewrite {
 		r.rewriteTables = true
@@ -52,7 +52,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	defer cut.Release()
 	buggify.Delay("cold: between freezing the state and writing its checkpoint")
 	if !cp.mayPublish(ctx, r, cut) {
-		p.due = time.Now().Add(childRootPoll)
+		p.due, p.periodic = time.Now().Add(childRootPoll), false
 		return false
 	}
 	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata

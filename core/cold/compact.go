@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ursula/core/base/buggify"
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
 	"ursula/core/objstore"
@@ -57,6 +58,7 @@ type compactor struct {
 	log         *slog.Logger
 	count       *FlushStats
 	kick        func()
+	pace        *pace
 }
 
 // compactionState is the compactor's state for one group.
@@ -148,6 +150,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 			return err
 		}
 		buggify.Delay("cold: between planning a compaction and reading its ranges")
+		ctx, job := c.pace.begin(ctx, pacer.Compaction, plannedBytes(plan))
+		defer job.End()
 		ranges, err = from.read(objstore.ReadOnce(ctx), plan)
 		return err
 	}, func(err error) {
@@ -186,6 +190,13 @@ func (c *compactor) limitToDiskSpace(group uint32, plan []compaction.Copy, stale
 	return nil, errNoDiskSpace
 }
 
+func plannedBytes(plan []compaction.Copy) (n int64) {
+	for _, c := range plan {
+		n += int64(c.To() - c.From)
+	}
+	return n
+}
+
 // sizesIn returns the sizes of the objects that a plan reads from.
 func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	sizes := make(map[uint64]int64)
@@ -197,23 +208,35 @@ func sizesIn(state *stream.Snapshot, plan []compaction.Copy) map[uint64]int64 {
 	return sizes
 }
 
-// putRanges uploads a compaction's object in the background, then commits it.
+// putRanges packs and uploads a compaction's object in the background, then commits it.
 //
 // The group's state accepts objects only in increasing order of their numbers. It would reject this object if a flush
 // with a higher number were committed first. So r.compactionPending keeps the group from allocating another object
 // number until the commit.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
-	object, command, err := c.uploads.pack(coldobject.ID{Group: r.ID(), Object: r.NextObject()}, ranges)
-	if err != nil {
-		c.pauseCompaction(ctx, r, err)
-		return
+	id, size := coldobject.ID{Group: r.ID(), Object: r.NextObject()}, int64(0)
+	for _, each := range ranges {
+		size += int64(each.To - each.From)
 	}
 	r.compactionPending = true
-	key := object.ID.Key()
-	c.tasks.start(func() error { return c.store.Put(ctx, key, object.Parts...) }, func(err error) {
+	var object *coldobject.Object
+	var command stream.Flush
+	c.tasks.start(func() (err error) {
+		ctx, job := c.pace.begin(ctx, pacer.Compaction, size)
+		defer job.End()
+		if object, command, err = c.uploads.pack(ctx, id, ranges); err != nil {
+			return err
+		}
+		ranges = nil // a compressed object does not need them
+		return c.store.Put(ctx, id.Key(), object.Parts...)
+	}, func(err error) {
 		r.compactionPending = false
+		if object == nil {
+			c.pauseCompaction(ctx, r, err)
+			return
+		}
 		if err != nil {
-			c.uploads.putFailed(ctx, key, err)
+			c.uploads.putFailed(ctx, id.Key(), err)
 			return
 		}
 		c.uploads.puts.succeeded()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
 	"ursula/core/objstore"
@@ -80,7 +81,7 @@ type copier struct {
 // read reads the stream bytes that a compaction plan copies, and returns them as the ranges of the new object.
 func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject.Range, error) {
 	c.blocks = coldobject.NewReader()
-	ranges, pieces := layOut(plan)
+	ranges, pieces := layOut(pacer.From(ctx), plan)
 	slices.SortFunc(pieces, func(a, b piece) int {
 		return cmp.Or(cmp.Compare(a.object, b.object), cmp.Compare(a.offset, b.offset))
 	})
@@ -97,8 +98,9 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy) ([]coldobject
 // layOut prepares the reads for a compaction plan, and returns two lists:
 //   - The ranges of the new object. Each has a buffer for its bytes, which is not filled yet.
 //   - The pieces to read from the old objects (see piece). Each points to the part of a buffer that it will fill.
-func layOut(plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
+func layOut(job *pacer.Job, plan []compaction.Copy) (ranges []coldobject.Range, pieces []piece) {
 	for i, c := range plan {
+		job.Yield()
 		data, at := make([]byte, c.To()-c.From), c.From
 		for nth, p := range c.Places {
 			pieces = append(pieces, piece{i, nth, at, p.To, p.Object, p.Offset, data[at-c.From : p.To-c.From]})
@@ -171,6 +173,7 @@ func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) 
 			return err
 		}
 		for _, part := range parts {
+			pacer.From(ctx).Yield()
 			pieces = scatter(part, at, pieces)
 			at += uint64(len(part))
 		}

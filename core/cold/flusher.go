@@ -26,6 +26,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
+	"ursula/core/base/pacer"
 	"ursula/core/base/stats"
 	"ursula/core/cold/compaction"
 	"ursula/core/cold/manifest"
@@ -45,6 +46,7 @@ type Options struct {
 	Reader *Reader // reads from the same store as Store; objects that it has pinned are not deleted yet
 	Budget *Budget
 	Logger *slog.Logger // nil disables logging
+	Pacer  *pacer.Pacer // nil runs all jobs at full speed
 
 	Manifest    *Manifest     // if nil, no checkpoints are written, only cold objects
 	Compact     *Compaction   // ignored if Manifest is set; if both are nil, compaction is off
@@ -106,6 +108,7 @@ type Flusher struct {
 	evictor  *evictor
 
 	// Only Run's goroutine uses the remaining fields.
+	pace      *pace
 	uploads   *uploader
 	tasks     *taskRunner
 	reclaimer *reclaimer
@@ -123,15 +126,17 @@ func NewFlusher(o Options) *Flusher {
 	f.replicas = &replicaSet{log: o.Logger, count: &f.count, groups: make(map[uint32]Group)}
 	f.evictor = &evictor{budget: o.Budget, groups: f.replicas.known, count: &f.count}
 	f.uploads = newUploader(&o, &f.claim, &f.count)
+	f.pace = &pace{pacer: o.Pacer, budget: o.Budget}
 	f.tasks = &taskRunner{kick: f.Kick}
-	f.reclaimer = &reclaimer{budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace}
+	f.reclaimer = &reclaimer{budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace, pace: f.pace}
 	var checkpoints *checkpointer
 	if o.Manifest != nil {
 		checkpoints = newCheckpointer(&o, &f.claim, f.uploads, &f.count)
+		f.pace.lead = o.Manifest.Interval / leadShare
 		roots := checkpoints.roots
 		f.reclaimer.roots = roots
 		f.publisher = &publisher{
-			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, reclaim: f.reclaimer.reclaim,
+			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, reclaim: f.reclaimer.reclaim, pace: f.pace,
 			backups: &backupWriter{store: o.Store, claim: &f.claim, roots: roots, checkpoints: checkpoints, log: o.Logger, kick: f.Kick},
 		}
 	}
@@ -139,6 +144,7 @@ func NewFlusher(o Options) *Flusher {
 	f.compactor = &compactor{
 		settings: compactionOf(&o), hasManifest: o.Manifest != nil, store: o.Store, reader: o.Reader, replicas: f.replicas,
 		uploads: f.uploads, tasks: f.tasks, movable: o.Movable, maxBytes: o.CompactedBytes, log: o.Logger, count: &f.count, kick: f.Kick,
+		pace: f.pace,
 	}
 	f.sweeper = &sweeper{
 		store: o.Store, manifest: o.Manifest, reader: o.Reader, replicas: f.replicas, scanEvery: o.ScanEvery, count: &f.count,
@@ -146,7 +152,7 @@ func NewFlusher(o Options) *Flusher {
 	}
 	f.scrubber = &scrubber{
 		store: o.Store, requests: &f.scrubs, replicas: f.replicas, uploads: f.uploads, checkpoints: checkpoints, backups: f.backups,
-		tasks: f.tasks, digests: o.ScrubDigests, reclaim: f.reclaimer.reclaim,
+		tasks: f.tasks, digests: o.ScrubDigests, pace: f.pace, reclaim: f.reclaimer.reclaim,
 	}
 	return f
 }

@@ -3,6 +3,8 @@ package cold
 import (
 	"context"
 	"time"
+
+	"ursula/core/base/pacer"
 )
 
 // publisher schedules the checkpoints and backups of the groups that this node leads.
@@ -13,6 +15,7 @@ type publisher struct {
 	checkpoints *checkpointer
 	backups     *backupWriter
 	reclaim     func(context.Context)
+	pace        *pace
 	first       int // index of the group at which the next round starts
 }
 
@@ -34,14 +37,30 @@ func (p *publisher) publish(ctx context.Context) {
 		if ctx.Err() != nil || p.uploads.putsBlocked(now) || r.backoff.Closed(now) || r.compactionPending {
 			continue
 		}
-		if !p.roots.tryClaim(ctx, r, term) || !p.backups.backUp(ctx, r) || now.Before(r.published.due) && !r.Urgent() {
+		if !p.roots.tryClaim(ctx, r, term) || !p.backups.backUp(ctx, r) || now.Before(p.pace.start(r)) && !r.Urgent() {
 			continue
 		}
-		if !p.checkpoints.checkpoint(ctx, r) && p.uploads.puts.Closed(time.Now()) {
+		if !p.checkpoint(ctx, r) && p.uploads.puts.Closed(time.Now()) {
 			p.first = (first + max(i, 1)) % len(p.replicas.all)
 		}
 		p.reclaim(ctx) // appends may have filled memory during the checkpoint
 	}
+}
+
+// checkpoint writes a group's checkpoint as a paced job.
+func (p *publisher) checkpoint(ctx context.Context, r *replica) bool {
+	if now := time.Now(); !r.published.staggered && now.Before(r.published.due) && !now.Before(p.pace.start(r)) {
+		r.published.staggered = true
+		if now.Before(r.compaction.due) { // it has the same period, and so keeps the same offset
+			r.compaction.due = now
+		}
+	}
+	ctx, job := p.pace.begin(ctx, pacer.Checkpoint, r.Unflushed())
+	defer job.End()
+	if r.Urgent() {
+		defer p.pace.pacer.Hurry()()
+	}
+	return p.checkpoints.checkpoint(ctx, r)
 }
 
 // nextDue returns when the next checkpoint is due, or the zero time if there is none. It ignores groups that cannot
@@ -52,7 +71,7 @@ func (p *publisher) nextDue(now time.Time) (next time.Time) {
 	}
 	for _, r := range p.replicas.all {
 		if r.canPublish(now) {
-			next = earlier(next, r.published.due)
+			next = earlier(next, p.pace.start(r))
 		}
 	}
 	return next

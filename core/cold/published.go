@@ -57,7 +57,10 @@ type published struct {
 	metadata uint64      // version of the metadata entries in the root (see Cut.MetadataVersion)
 	base     stream.Base // the checkpoint that the next, incremental one builds on
 	current  bool        // this leader wrote the root or found it up to date, so the root names no uncommitted stream data
-	due      time.Time
+
+	due       time.Time // the latest start of the next checkpoint
+	periodic  bool      // due is an interval after the last checkpoint, so the next one may start early (see pace.start)
+	staggered bool      // one has started early
 
 	unproposed []string             // keys of table and metadata objects uploaded since advance; never proposed to Raft
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted

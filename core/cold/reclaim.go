@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/pacer"
 	"ursula/core/cold/manifest"
 )
 
@@ -22,6 +23,7 @@ type reclaimer struct {
 	uploads  *uploader
 	roots    *rootClaimer // nil without a manifest
 	trace    traceFunc
+	pace     *pace
 	stalled  backoff.Gate // backs off while memory is over a watermark and nothing can be flushed
 }
 
@@ -32,6 +34,7 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 		grown := c.budget.grown.Load() // read before memory is measured, so that the alarm set below misses no append
 		c.evictor.free(Group.Evict)
 		unflushed, fullest := c.pickGroup()
+		c.pace.measured(unflushed, grown, c.replicas.all)
 		if !c.overWatermark(unflushed) && !c.fillsObject(fullest) {
 			c.budget.alarmAt(grown + c.headroom(unflushed))
 			c.stalled.Succeed()
@@ -132,6 +135,8 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	}
 	ctx, end := c.trace(ctx, r.ID())
 	defer end()
+	ctx, job := c.pace.begin(ctx, pacer.Flush, min(r.Unflushed(), c.uploads.objectBytes))
+	defer job.End()
 	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction later reads an object's chunks in name order
 	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
 }

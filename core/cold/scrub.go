@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -27,6 +28,7 @@ type scrubber struct {
 	tasks       *taskRunner
 	digests     func(ctx context.Context, group uint32, left func(stream.Name)) error // see Options.ScrubDigests
 	reclaim     func(context.Context)
+	pace        *pace
 }
 
 // scrub holds the progress of one group's scrub, which runs on the group's leader. A scrub removes deleted bytes from
@@ -130,6 +132,8 @@ func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool
 		return r.scrub.wait(why)
 	}
 	if sc.checkpoints != nil {
+		ctx, job := sc.pace.begin(ctx, pacer.Scrub, r.Unflushed())
+		defer job.End()
 		if r.rewriteTables = true; !sc.checkpoints.checkpoint(ctx, r) {
 			return r.scrub.fail(errNotPublished)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -110,6 +111,7 @@ type tableBuilder struct {
 }
 
 func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error {
+	pacer.From(ctx).Yield()
 	t.writer.Add(name, entry)
 	if int64(t.writer.Size()) < max(t.layout.uploads.objectBytes, manifest.BlockSize) {
 		return nil

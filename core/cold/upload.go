@@ -10,6 +10,7 @@ import (
 	"ursula/core/base/backoff"
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -46,7 +47,7 @@ func (u *uploader) putsBlocked(now time.Time) bool {
 // applied later.
 func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
 	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
-	s, command, err := u.pack(coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
+	s, command, err := u.pack(ctx, coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
 	if err != nil {
 		r.commitFailed(err)
 		return err
@@ -108,8 +109,8 @@ func rangesOf(chunks []Chunk) []coldobject.Range {
 
 // pack builds a cold object from ranges. It also returns the flush command to propose after the upload, which tells the
 // group's state where in the object each stream range is.
-func (u *uploader) pack(id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
-	s, err := coldobject.Build(id, ranges)
+func (u *uploader) pack(ctx context.Context, id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
+	s, err := coldobject.BuildPaced(pacer.From(ctx), id, ranges)
 	if err != nil {
 		return nil, stream.Flush{}, err
 	}

@@ -211,7 +211,7 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 	if g.Snapshots, err = raftsnap.Open(h.o.FS, datadir.GroupPath(h.o.Dir, id)); err != nil {
 		return nil, fmt.Errorf("group %d: %w", id, err)
 	}
-	g.Log = h.journal.logs.Log(id)
+	g.Log, g.Snapshots.Pacer = h.journal.logs.Log(id), h.o.Pacer
 	r.raft = raftgroup.Options{
 		Logs: g.Log, Stable: g.Log, Pace: g.Log.AwaitSync, Reserve: func(int) error { return h.journal.reserve(g) },
 		Snapshots: raftgroup.NewSnapshots(g.Snapshots), FirstCommand: r.cold.recordSpan,
@@ -240,7 +240,7 @@ func (h *Host) openEngine(r *opening) (err error) {
 	o.BatchBytes = int(h.o.SegmentBytes / 4) // an entry is one record of the journal, and must fit into a segment
 	o.Clock, o.Logger, o.Tracer, o.OnFatal = h.proposer.now, h.o.Logger, h.o.Tracer, h.o.OnFatal
 	o.Observer, o.Committed = r.observer, r.observer.committed
-	o.Elections = &h.counts.Elections
+	o.Elections, o.Pacer = &h.counts.Elections, h.o.Pacer
 	o.LeaderChanged = func() { h.notifier.rerouted.Mark(g.ID) }
 	o.Split = func(*stream.Child) { h.splitter.Wake(g.ID) }
 	if int(g.ID) < h.id.Groups {

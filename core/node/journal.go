@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ursula/core/base/pacer"
 	"ursula/core/node/replica"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
@@ -24,6 +25,7 @@ type journals struct {
 	files  vfs.FS
 	dir    string
 	room   Room
+	pacer  *pacer.Pacer
 
 	changed func() // is told of a new segment, and of a failure to make one. It must not block
 
@@ -32,16 +34,19 @@ type journals struct {
 	loads      []atomic.Int64     // by shard: the bytes that are on their way to it
 
 	mu      sync.Mutex
-	pressed bool // the disk was under pressure at the last check
+	pressed bool   // the disk was under pressure at the last check
+	unhurry func() // ends the full speed of background work, which frees space; nil unless pressed
 }
 
 // open reads the journal.
-func (j *journals) open(o *Options, memory ceiling) (err error) {
+func (j *journals) open(o *Options, memory ceiling, phase float64) (err error) {
 	for range o.Shards {
-		j.compactors = append(j.compactors, shard.NewCompactor(o.JournalBytes, o.Logger))
+		c := shard.NewCompactor(o.JournalBytes, o.Logger)
+		c.Pacer, c.Phase = o.Pacer, phase
+		j.compactors = append(j.compactors, c)
 	}
 	j.logs, err = raftlog.Open(journal.Options{
-		FS: o.FS, Dir: datadir.JournalPath(o.Dir), Shards: o.Shards,
+		FS: o.FS, Dir: datadir.JournalPath(o.Dir), Shards: o.Shards, Pacer: o.Pacer, Phase: phase,
 		SegmentBytes: o.SegmentBytes, KeepFree: j.largestSnapshot, Headroom: func() int64 { return largestIndex(j.groups) },
 		Fits:    func(segment, records int64) error { return memory.fits(segment + records*raftlog.EntryMemory) },
 		OnFatal: o.OnFatal, OnSync: o.OnSync, OnSegment: func() {
@@ -138,7 +143,12 @@ func (j *journals) judge(refused error, free int64) string {
 	if j.pressed {
 		need = j.room.High
 	}
-	j.pressed = refused != nil || free < need
+	if j.pressed = refused != nil || free < need; j.pressed && j.unhurry == nil {
+		j.unhurry = j.pacer.Hurry()
+	} else if !j.pressed && j.unhurry != nil {
+		j.unhurry()
+		j.unhurry = nil
+	}
 	switch {
 	case refused != nil:
 		return fmt.Sprintf("disk pressure: no room to write to: %v", refused)

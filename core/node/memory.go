@@ -107,6 +107,18 @@ func (m *memory) checkCache() error {
 	return nil
 }
 
+// cacheUrgency is the urgency of writing the index. It reaches 1 when a quarter of the room is used that checkCache allows beyond
+// the cache's own limits.
+func (m *memory) cacheUrgency(cacheStreams int) float64 {
+	if m.short != nil && m.short() {
+		return 1
+	}
+	used := func(n, usual, most int64) float64 { return 4 * float64(n-usual) / float64(max(most-usual, 1)) }
+	entries, _ := m.cache.Entries()
+	e := m.cache.Excess()
+	return max(used(entries, int64(cacheStreams), m.maxEntries), used(e.Idle+e.Pinned, stream.ExcessLimit(cacheStreams), m.maxExcess))
+}
+
 // Writes above smallWrite leave up to smallReserve of the memory free, so that one bulk load does not get all others refused.
 const (
 	smallWrite   = 4 << 10

@@ -125,7 +125,7 @@ func (n *Node) open(ctx context.Context) error {
 		return err
 	}
 	if n.Durable() {
-		if err := n.journal.open(&n.options, n.ceiling()); err != nil {
+		if err := n.journal.open(&n.options, n.ceiling(), n.phase()); err != nil {
 			return err
 		}
 	}
@@ -173,10 +173,10 @@ func (n *Node) wire(id datadir.Identity) error {
 		set.Level = func() uint64 { return max(n.directory.FeatureVersion(), unrecordedLevel) }
 	}
 	n.groups = replica.NewSet(set)
-	n.journal = &journals{groups: n.groups, files: o.FS, dir: o.Dir, room: o.Room, loads: make([]atomic.Int64, o.Shards)}
+	n.journal = &journals{groups: n.groups, files: o.FS, dir: o.Dir, room: o.Room, pacer: o.Pacer, loads: make([]atomic.Int64, o.Shards)}
 	n.proposer = &proposer{groups: n.groups, journal: n.journal, now: set.Now, maxStreams: o.MaxStreams}
 	n.proposer.grace.Store(o.ExpiryGrace.Milliseconds())
-	n.store = &objectStore{groups: n.groups, proposer: n.proposer, tracer: o.Tracer, log: o.Logger}
+	n.store = &objectStore{groups: n.groups, proposer: n.proposer, tracer: o.Tracer, log: o.Logger, pacer: o.Pacer}
 	n.proposer.store = n.store
 	if err := n.store.open(o, n.ClusterMetadata(fence.IdentityKey), fence.Options{
 		Refuse: func(reason error) error { return n.directory.Refuse(reason, o.Now()) },
@@ -190,7 +190,7 @@ func (n *Node) wire(id datadir.Identity) error {
 	n.indexer = &indexer{groups: n.groups, proposer: n.proposer, store: n.store, short: n.journal.short, log: o.Logger}
 	n.store.checkpointed, n.store.movable = func() {}, n.indexer.movable
 	if n.Durable() {
-		n.indexer.open(o, n.ceiling())
+		n.indexer.open(o, n.ceiling(), func() float64 { return n.memory.cacheUrgency(o.CacheStreams) })
 		n.journal.changed, n.store.cache = n.indexer.cache.Wake, n.indexer.cache
 		if o.Cluster == nil {
 			n.store.checkpointed = n.indexer.cache.Wake // see behindStore
@@ -201,6 +201,8 @@ func (n *Node) wire(id datadir.Identity) error {
 	n.wireHost(id, slots)
 	return nil
 }
+
+func (n *Node) phase() float64 { return n.options.phase(n.directory.Identity().NodeID) }
 
 func (n *Node) ceiling() ceiling { return ceiling{&n.options, n.store.budget} }
 
@@ -249,7 +251,7 @@ func (n *Node) wireBuckets(nodeID string) {
 		n.buckets = local
 	}
 	n.folder = buckets.NewFolder(buckets.FolderOptions{
-		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Pages: n.reader.Pages, Memory: n.memory,
+		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Pages: n.reader.Pages, Memory: n.memory, Pacer: o.Pacer,
 		MaxBytes: int(o.Budgets.Fold), Outdated: n.store.outdated, Logger: o.Logger,
 	})
 	n.retention = buckets.Retention{
@@ -354,6 +356,7 @@ func (n *Node) Shutdown(ctx context.Context) (err error) {
 }
 
 func (n *Node) stopWorkers() {
+	n.options.Pacer.Hurry() // for good
 	if n.stop != nil {
 		n.stop()
 		for _, engine := range n.host.Replicas() {
@@ -385,6 +388,7 @@ func (n *Node) close(checkpoint func()) (err error) {
 	if n.store != nil && n.store.objects != nil {
 		n.store.objects.Close()
 	}
+	n.options.FreeRemoved()
 	if n.directory != nil {
 		err = errors.Join(err, n.directory.Close())
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/pacer"
 	"ursula/core/base/trace"
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
@@ -41,6 +42,7 @@ type objectStore struct {
 	proposer *proposer
 	tracer   trace.Tracer
 	log      *slog.Logger
+	pacer    *pacer.Pacer
 
 	objects Objects
 	roots   objstore.Conditional // where the manifest goes; nil without one
@@ -74,7 +76,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		Level: s.groups.Level,
 	}
 	flushing := cold.Options{
-		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger, Compress: s.compression(o),
+		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger, Pacer: o.Pacer, Compress: s.compression(o),
 		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: s.traceFlush,
 		ScrubDigests: s.scrubDigests, Movable: func(group uint32) int { return s.movable(group) },
 		CompactedBytes: func(group uint32) int { return s.objectBytes(group) },
@@ -144,6 +146,7 @@ func (s *objectStore) awaitCheckpoint(ctx context.Context, g *replica.Group) boo
 	if s.roots == nil || c == nil {
 		return s.roots == nil
 	}
+	defer s.pacer.Hurry()() // the checkpoint may be queued behind paced jobs
 	for index := c.Applied(); ; {
 		if stored := g.Engine.Replica().Stored(); stored.Oldest == 0 || stored.Index >= index {
 			return true

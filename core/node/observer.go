@@ -67,6 +67,13 @@ func (o *observer) Applied(events []stream.Event, memory int64) {
 		o.cold.ended.Applied(events, o.groups.Map().Groups())
 		o.forks.Removed(o.g.ID)
 	}
+	if !o.o.Engine.Durable() { // or else the journal tells
+		var bytes uint64
+		for i := range events {
+			bytes += events[i].To - events[i].From
+		}
+		o.o.Pacer.Appended(int(bytes))
+	}
 	o.o.Publish(events)
 	o.folder.Applied(o.g, events)
 	if c := o.o.Cluster; c != nil && o.g.Leads() && o.g.IsOpen() {

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/base/rpc"
 	"ursula/core/base/trace"
 	"ursula/core/cold"
@@ -143,6 +145,11 @@ type Options struct {
 	// OnSync is called after each journal write with its size and duration.
 	OnSync func(bytes int, took time.Duration)
 
+	// Pacer paces the background work; nil runs it at full speed. The node tells it of appends.
+	Pacer *pacer.Pacer
+	// FreeRemoved frees the files that FS has removed but still holds. Optional.
+	FreeRemoved func()
+
 	Now    func() time.Time
 	Logger *slog.Logger
 	Tracer trace.Tracer // nil: no tracing
@@ -245,6 +252,9 @@ func (o Options) withDefaults() Options {
 	if o.Succeeded == nil {
 		o.Succeeded = func(func(stream.Name) bool) {}
 	}
+	if o.FreeRemoved == nil {
+		o.FreeRemoved = func() {}
+	}
 	if o.Starting == nil {
 		o.Starting = func(string) {}
 	}
@@ -256,6 +266,16 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return o
+}
+
+// phase returns the share of a period, from 0 to 1, by which a member does its periodic work early. Members that know each other
+// get evenly spaced phases.
+func (o *Options) phase(self string) float64 {
+	if o.Cluster == nil || o.Pacer == nil {
+		return 0
+	}
+	all := slices.Compact(slices.Sorted(slices.Values(append([]string{self}, o.Cluster.Peers()...))))
+	return float64(slices.Index(all, self)) / float64(len(all))
 }
 
 // once passes the first error on. The journal and every group may find that the

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/iolock"
+	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/node/replica"
 	"ursula/core/storage/datadir"
@@ -22,6 +23,7 @@ const (
 	ScrubFile = "scrubbed.json"
 
 	scrubEvery   = 24 * time.Hour
+	scrubLead    = time.Hour        // the most by which a member scrubs early
 	scrubRetry   = 5 * time.Minute  // after a failure
 	scrubCheck   = time.Hour        // between two looks at the clock, which may jump
 	scrubTimeout = 15 * time.Second // for a group to commit an entry
@@ -36,6 +38,9 @@ type Scrubber struct {
 	indexer   *indexer
 	logs      *raftlog.Set // nil without a journal
 	directory *datadir.Directory
+	pacer     *pacer.Pacer
+	free      func()        // see Options.FreeRemoved
+	every     time.Duration // between two scrubs; members differ
 	now       func() time.Time
 	log       *slog.Logger
 
@@ -49,6 +54,7 @@ type Scrubber struct {
 func NewScrubber(n *Node) *Scrubber {
 	return &Scrubber{
 		groups: n.groups, proposer: n.proposer, flusher: n.store.flusher, indexer: n.indexer, logs: n.journal.logs, directory: n.directory,
+		pacer: n.options.Pacer, free: n.options.FreeRemoved, every: scrubEvery - time.Duration(n.phase()*float64(scrubLead)),
 		now: n.options.Now, log: n.options.Logger, turn: make(chan struct{}, 1),
 	}
 }
@@ -57,7 +63,10 @@ func NewScrubber(n *Node) *Scrubber {
 // reports the progress.
 func (s *Scrubber) Objects() func() []cold.ScrubReport {
 	ticket := s.flusher.Scrub()
-	return func() []cold.ScrubReport { return s.flusher.Scrubbed(ticket) }
+	return func() []cold.ScrubReport {
+		defer s.free() // the store may be in the data directory
+		return s.flusher.Scrubbed(ticket)
+	}
 }
 
 // Journal returns nil once neither the journal nor a Raft snapshot nor the index has bytes that were deleted before the call. It needs a quorum
@@ -69,6 +78,7 @@ func (s *Scrubber) Journal(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	defer s.pacer.Begin(pacer.Scrub, 0, nil).End() // its snapshots and tables are paced as jobs of their own
 	began := s.now()
 	var errs []error
 	var tables []uint64
@@ -92,6 +102,7 @@ func (s *Scrubber) Journal(ctx context.Context) error {
 	if err := s.indexer.purge(ctx, tables); err != nil {
 		return err
 	}
+	s.free()
 	return s.record(began)
 }
 
@@ -132,8 +143,8 @@ func (s *Scrubber) Run(ctx context.Context) {
 // scrubIfDue returns when to call it again.
 func (s *Scrubber) scrubIfDue(ctx context.Context) time.Duration {
 	age := s.age()
-	if age >= 0 && age < scrubEvery {
-		return min(scrubEvery-age, scrubCheck)
+	if age >= 0 && age < s.every {
+		return min(s.every-age, scrubCheck)
 	}
 	if age > scrubEvery+2*scrubCheck && !s.caughtUp { // the node was off, and nobody may have examined the objects of those days
 		s.flusher.ExamineAll()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"ursula/core/base/pacer"
 	"ursula/core/base/stats"
 	"ursula/core/cold"
 	"ursula/core/replication/forward"
@@ -32,6 +33,8 @@ type Stats struct {
 	Flush       cold.FlushStats
 	Damaged     int64 // reads of damaged cold objects
 	Reads       cold.ReadStats
+
+	Background []pacer.Usage
 }
 
 // Stats sums the statistics of all parts. It locks every replica briefly, and does not wait for the disk.
@@ -39,6 +42,7 @@ func (n *Node) Stats() Stats {
 	s := Stats{
 		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(),
 		Flush: n.store.flusher.Stats(), Damaged: n.store.reader.Damaged(), Reads: n.store.reader.Stats(),
+		Background: n.options.Pacer.Usage(),
 	}
 	for _, g := range n.groups.All() {
 		u := g.Engine.Replica().Usage()

@@ -43,7 +43,7 @@ func (s *Server) openEdge(ctx context.Context) error {
 		return err
 	}
 	c.Hot.Bytes = 2 * c.Limits.InflightBytes // only requests in progress use it
-	s.stores = s.newStores()
+	s.stores = s.newStores(s.disk)
 	options := s.nodeOptions()
 	options.Groups, options.CheckpointEvery, options.PieceBytes = e.View.List().Groups, 0, edgeserver.PieceBytes
 	var shared stores.Archive

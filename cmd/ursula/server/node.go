@@ -14,10 +14,12 @@ import (
 	"ursula/control/membership"
 	"ursula/control/scrub"
 	"ursula/control/stores"
+	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/cold/heartbeat"
 	"ursula/core/node"
 	"ursula/core/storage/datadir"
+	"ursula/core/storage/vfs/shrinkfs"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
@@ -29,7 +31,9 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 	if s.shards, err = fitVolume(&s.config, s.env, s.budgets, s.log); err != nil {
 		return err
 	}
-	s.stores = s.newStores()
+	s.pacer = pacer.New(s.config.SegmentBytes)
+	s.files = shrinkfs.New(s.disk, s.pacer)
+	s.stores = s.newStores(s.files)
 	options := s.nodeOptions()
 	if s.config.Cluster.Enabled() {
 		if err := s.joinCluster(ctx, &options); err != nil {
@@ -61,7 +65,7 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 func (s *Server) nodeOptions() node.Options {
 	c := &s.config
 	return node.Options{
-		FS: s.disk, Dir: c.Data, Engine: c.Engine, NodeID: c.Cluster.NodeID,
+		FS: s.files, FreeRemoved: s.files.FreeRemoved, Pacer: s.pacer, Dir: c.Data, Engine: c.Engine, NodeID: c.Cluster.NodeID,
 		Groups: c.Groups, Shards: s.shards, SegmentBytes: c.SegmentBytes, MaxStreams: c.Limits.Streams, MaxProducers: c.Limits.Producers,
 		CacheStreams: c.Limits.CacheStreams, ExpiryGrace: c.ExpiryGrace,
 		Watermarks: cold.Watermarks{
@@ -121,7 +125,7 @@ type member struct {
 func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	c := &s.config
 	o.Directory, err = datadir.Claim(datadir.Options{
-		FS: s.disk, Dir: c.Data, NodeID: c.Cluster.NodeID, Engine: c.Engine, Groups: c.Groups, Logger: s.log,
+		FS: s.files, Dir: c.Data, NodeID: c.Cluster.NodeID, Engine: c.Engine, Groups: c.Groups, Logger: s.log,
 	})
 	if err != nil {
 		return err

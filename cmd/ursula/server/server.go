@@ -28,6 +28,7 @@ import (
 	"ursula/control/scrub"
 	"ursula/control/stores"
 	"ursula/core/awareness"
+	"ursula/core/base/pacer"
 	"ursula/core/feed"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
@@ -35,6 +36,7 @@ import (
 	"ursula/core/node"
 	"ursula/core/replication/group"
 	"ursula/core/storage/vfs"
+	"ursula/core/storage/vfs/shrinkfs"
 	edgeserver "ursula/edge/server"
 	"ursula/infra/credentials/jwt"
 	"ursula/infra/natsd"
@@ -55,6 +57,8 @@ type Server struct {
 	short   func() bool // reports whether the process is about to run out of memory
 
 	disk          *vfs.Watched       // env.FS
+	pacer         *pacer.Pacer       // nil at an edge
+	files         *shrinkfs.FS       // disk, for the data directory
 	watchdog      *watchdog.Watchdog // nil at an edge
 	feed          *feed.Feed
 	awareness     *awareness.Hub
@@ -290,6 +294,7 @@ func (s *Server) fail(err error) {
 // drain refuses new requests, ends live readers cleanly and waits for the rest.
 func (s *Server) drain() error {
 	s.state.SetStopping()
+	s.pacer.Hurry() // for good
 	s.log.Info("draining", "timeout", s.config.DrainTimeout)
 	ctx, cancel := context.WithTimeout(context.Background(), s.config.DrainTimeout)
 	defer cancel()
@@ -314,6 +319,7 @@ const sendTimeout = 2 * time.Second
 func (s *Server) close() error {
 	var errs []error
 	s.state.SetClosing()
+	s.pacer.Hurry() // for good
 	if s.public != nil {
 		errs = append(errs, s.public.Close())
 	}

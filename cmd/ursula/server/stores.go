@@ -18,6 +18,7 @@ import (
 	"ursula/core/httpapi/problem"
 	"ursula/core/node"
 	"ursula/core/objstore/observed"
+	"ursula/core/storage/vfs"
 )
 
 // fitVolume reduces the configured sizes if the data directory's volume is small, and settles the default
@@ -41,13 +42,13 @@ func fitVolume(c *config.Config, env Environment, b config.Budgets, log *slog.Lo
 }
 
 // newStores returns the manager of the configured object store. The node opens it.
-func (s *Server) newStores() *stores.Manager {
+func (s *Server) newStores(files vfs.FS) *stores.Manager {
 	c, open := &s.config, s.env.OpenStore
 	if c.Edge() {
 		open = s.env.OpenStoreForReading
 	}
 	return stores.New(stores.Options{
-		FS: s.disk, Data: c.Data, Store: c.Cold.Store, Local: c.Cold.Local, Volatile: !c.Engine.Durable(),
+		FS: files, Pacer: s.pacer, Data: c.Data, Store: c.Cold.Store, Local: c.Cold.Local, Volatile: !c.Engine.Durable(),
 		CacheBytes: c.Cold.CacheBytes, KeepFree: c.Room.OrDefault(c.SegmentBytes, hotMark(c, c.Hot.FlushAt)).High,
 		CacheMemory: s.budgets.BlockCache, Receivers: int(s.budgets.Receivers),
 		Open: open, Fail: s.fail, Log: s.log,

@@ -27,6 +27,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/objstore"
 )
 
@@ -36,6 +37,8 @@ type Options struct {
 	Former  objstore.Store
 	// FormerFirst has reads ask the former store first, because it is the nearer one.
 	FormerFirst bool
+	// Pacer paces the copies. Optional.
+	Pacer *pacer.Pacer
 
 	// Owns reports whether a key belongs to the former store itself. Other keys below its prefix,
 	// such as those of a nested store, are neither copied nor deleted. Nil accepts all keys.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/pacer"
 	"ursula/core/objstore"
 )
 
@@ -74,13 +75,19 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	if b.count.left.Swap(int64(len(objects))) == 0 && len(objects) > 0 {
 		b.options.Logger.Info("cold objects move to the new store", "objects", len(objects))
 	}
+	var owed int64
+	for _, object := range objects {
+		owed += object.Size
+	}
 	for i, object := range objects {
+		b.options.Pacer.SetBacklog(pacer.Migration, owed)
+		owed -= object.Size
 		if err := b.move(ctx, c, object, pinned, &left); err != nil {
 			return 0, err
 		}
 		b.count.left.Store(left + int64(len(objects)-i-1))
 	}
-	if left > 0 {
+	if b.options.Pacer.SetBacklog(pacer.Migration, 0); left > 0 {
 		return left, nil
 	}
 	if left, err = b.lacking(ctx, c); left > 0 || err != nil {
@@ -241,6 +248,8 @@ func (b *Store) copy(ctx context.Context, c Catalog, object objstore.Object) err
 	if there || err != nil {
 		return err
 	}
+	job := b.options.Pacer.Begin(pacer.Migration, object.Size, nil)
+	defer job.End()
 	content, err := b.load(ctx, c, object)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil // deleted since it was listed
@@ -248,7 +257,7 @@ func (b *Store) copy(ctx context.Context, c Catalog, object objstore.Object) err
 	if err != nil {
 		return err
 	}
-	if err := b.options.Present.Put(ctx, object.Key, content); err != nil {
+	if err := b.options.Present.Put(pacer.With(ctx, job), object.Key, content); err != nil {
 		return err
 	}
 	if there, err = b.arrived(ctx, object); !there || err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ursula/core/base/pacer"
 	"ursula/core/stream"
 )
 
@@ -29,6 +30,7 @@ type Object struct {
 	Offsets []uint64 // for each range, its offset in the object's uncompressed payload
 
 	// Inputs of Compress.
+	job    *pacer.Job
 	blocks [][][]byte
 	index  []byte
 	footer footer
@@ -37,12 +39,16 @@ type Object struct {
 // Build creates an uncompressed object (format version 2) with the ranges in the given order. The bytes are not copied,
 // so the ranges' parts must not change while the object is in use. The error wraps ErrRange if a range is inconsistent
 // or overlaps another, and ErrLimit if the data or the index is too large.
-func Build(id ID, ranges []Range) (*Object, error) {
+func Build(id ID, ranges []Range) (*Object, error) { return BuildPaced(nil, id, ranges) }
+
+// BuildPaced is Build as part of a job, which also paces the object's Compress.
+func BuildPaced(job *pacer.Job, id ID, ranges []Range) (*Object, error) {
 	pack := packer{id: id}
 	entries := make([]Entry, 0, len(ranges))
-	s := &Object{ID: id, Offsets: make([]uint64, 0, len(ranges))}
+	s := &Object{ID: id, job: job, Offsets: make([]uint64, 0, len(ranges))}
 	var offset uint64
 	for i := range ranges {
+		job.Yield()
 		r := &ranges[i]
 		e, err := r.entry(offset)
 		if err != nil {

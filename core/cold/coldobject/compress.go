@@ -16,6 +16,7 @@ func (o *Object) Compress() {
 	c := compressor{id: o.ID}
 	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // parts[0] is reserved for the block table
 	for i, block := range o.blocks {
+		o.job.Yield()
 		if packed := c.block(uint64(i), block[1:]); packed != nil {
 			block = [][]byte{packed}
 		}

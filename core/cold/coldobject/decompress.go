@@ -4,6 +4,8 @@ import (
 	"fmt"
 
 	"github.com/klauspost/compress/zstd"
+
+	"ursula/core/base/pacer"
 )
 
 // decoder decompresses blocks and indexes. It is not safe for concurrent use. It starts no goroutines, so it needs no
@@ -69,10 +71,11 @@ func (d *decoder) open(stored []byte, id ID, block uint64, size int) ([]byte, er
 // It works in place. On entry, buf must start with those blocks as they are stored, and must be Space(offset, length)
 // bytes long. The blocks are expanded from last to first, so that the output never overwrites a block that is still
 // compressed.
-func (d *decoder) expand(buf []byte, l layout, id ID, offset, length uint64) ([][]byte, error) {
+func (d *decoder) expand(job *pacer.Job, buf []byte, l layout, id ID, offset, length uint64) ([][]byte, error) {
 	first := offset / BlockSize
 	parts := make([][]byte, blocksOf(offset+length)-first)
 	for i := len(parts) - 1; i >= 0; i-- {
+		job.Yield()
 		block := first + uint64(i)
 		begin := block * BlockSize
 		stored := buf[l.starts[block]-l.starts[first] : l.starts[block+1]-l.starts[first]]

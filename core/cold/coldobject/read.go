@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"ursula/core/base/lru"
+	"ursula/core/base/pacer"
 )
 
 // Source is an object that can be read at an offset. ReadAt fills dst or returns an error. Only an unwrapped io.EOF
@@ -151,7 +152,7 @@ func (r *Reader) readCompressed(ctx context.Context, q *request, l layout) ([][]
 	}
 	d := r.decoders.Get().(*decoder) // after the fetch, so that waiting readers hold no decoder
 	defer r.decoders.Put(d)
-	return d.expand(q.buf, l, q.id, q.offset, q.length)
+	return d.expand(pacer.From(ctx), q.buf, l, q.id, q.offset, q.length)
 }
 
 // request holds the arguments of Reader.Read, and the bytes that one attempt at that read has fetched so far.

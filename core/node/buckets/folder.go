@@ -12,6 +12,7 @@ import (
 	"ursula/core/base/invariants"
 	"ursula/core/base/iolock"
 	"ursula/core/base/lru"
+	"ursula/core/base/pacer"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
 	"ursula/core/store/page"
@@ -29,7 +30,7 @@ const (
 	maxPlain = 1 << 14
 )
 
-// FolderOptions are the dependencies of a Folder. All but MaxBytes are required.
+// FolderOptions are the dependencies of a Folder. All but MaxBytes and Pacer are required.
 type FolderOptions struct {
 	Groups   *replica.Set
 	Proposer Proposer
@@ -37,6 +38,7 @@ type FolderOptions struct {
 	// Pages returns a reader of byte ranges that renews no TTL.
 	Pages  func() page.Reader
 	Memory fork.Memory
+	Pacer  *pacer.Pacer
 	// MaxBytes is the largest fold that this node has the memory to compute. 0 means fold.MaxBytes.
 	MaxBytes int
 	// Outdated is told of a stream whose start readers of the object store must no longer take from there.
@@ -183,6 +185,13 @@ func (f *Folder) advance(ctx context.Context, g *replica.Group, info *stream.Inf
 // next computes a stream's next fold.
 func (f *Folder) next(ctx context.Context, info *stream.Info) (next stream.Fold, content []byte, err error) {
 	folder, from, records := fold.NewFolder(f.limits), info.First, info.FirstRecord
+	unfolded := info.Tail - from
+	if info.Fold != nil {
+		unfolded = info.Tail - info.Fold.At
+	}
+	job := f.o.Pacer.Begin(pacer.Fold, int64(min(unfolded, foldTurn)), nil)
+	defer job.End()
+	folder.Yield = job.Yield
 	var refused error
 	add := func(part []byte) bool {
 		refused = folder.Add(part)

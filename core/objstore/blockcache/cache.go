@@ -30,6 +30,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/pacer"
 	"ursula/core/base/stats"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
@@ -62,6 +63,8 @@ type Options struct {
 	Disk int64
 	// KeepFree is how many bytes the file system must have left for the cache to grow.
 	KeepFree int64
+	// Pacer paces the writes to the disk. Optional.
+	Pacer *pacer.Pacer
 }
 
 // Cache is an objstore.Store in front of another one.

@@ -6,6 +6,7 @@ import (
 	"path"
 
 	"ursula/core/base/iolock"
+	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
 )
 
@@ -169,10 +170,16 @@ func (c *Cache) nextUnsaved() *window {
 
 func (c *Cache) saveWindow(w *window) {
 	grow := c.disk.mayGrow()
+	job := c.disk.options.Pacer.Begin(pacer.Cache, int64(len(w.data)), nil)
+	defer job.End()
 	for n := range w.chunks {
 		data := w.data[n*chunkBytes:]
 		if !c.saveChunk(w, w.first.plus(n), data[:min(len(data), chunkBytes)], grow) {
 			return
+		}
+		if c.disk.options.Pacer.Active() { // or else the kernel writes many chunks at once, and appends wait
+			c.failed(c.disk.file.Sync())
+			job.Wrote(chunkBytes)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"path"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/objstore"
 	"ursula/core/storage/vfs"
 )
@@ -59,7 +60,7 @@ func (b *Store) write(ctx context.Context, name string, parts [][]byte) error {
 }
 
 func writeParts(ctx context.Context, f vfs.File, parts [][]byte) error {
-	w := writer{file: f, buf: make([]byte, 0, min(writeSize, objstore.Size(parts)))}
+	w := writer{file: f, job: pacer.From(ctx), buf: make([]byte, 0, min(writeSize, objstore.Size(parts)))}
 	for _, p := range parts {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -75,6 +76,7 @@ func writeParts(ctx context.Context, f vfs.File, parts [][]byte) error {
 // to the file as they are.
 type writer struct {
 	file vfs.File
+	job  *pacer.Job
 	buf  []byte
 	off  int64
 }
@@ -104,7 +106,7 @@ func (w *writer) flush() error {
 }
 
 func (w *writer) writeAt(p []byte) error {
-	n, err := w.file.WriteAt(p, w.off)
+	n, err := w.job.WriteAt(w.file, p, w.off)
 	w.off += int64(n)
 	return err
 }

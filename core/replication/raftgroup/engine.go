@@ -321,10 +321,13 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	if first != nil {
 		m.arrived.Store(first)
 	}
-	snapshots := &snapshotStore{SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived, snapshotTables: &e.snapshotTables, index: o.index()}
+	snapshots := &snapshotStore{
+		SnapshotStore: o.Snapshots, tail: e.tail, votes: e.votes, arrived: &m.arrived, snapshotTables: &e.snapshotTables, index: o.index(),
+		self: raft.ServerID(o.NodeID), pacer: o.Pacer,
+	}
 	transport := newCheckedTransport(o.Transport, config, e.votes)
 	transport.index, transport.resigned = o.index(), e.leadership.hasResigned
-	transport.memory, transport.closing = o.Memory, e.closing
+	transport.memory, transport.closing, transport.pacer = o.Memory, e.closing, o.Pacer
 	transport.useLog(e.log)
 	transport.voteAnswered = e.voteAnswered
 	if e.raft, err = raft.NewRaft(config, m, logs, e.votes, snapshots, transport); err != nil {
@@ -405,7 +408,7 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	}
 	frozen := stateSnapshot{e.Applied(), m.Freeze()}
 	defer frozen.Release()
-	err := frozen.portable(func(content io.Reader, size int64) error {
+	err := frozen.portable(nil, func(content io.Reader, size int64) error {
 		return e.raft.Restore(&raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: size}, content, 0)
 	})
 	if err != nil {

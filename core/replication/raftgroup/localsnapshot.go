@@ -4,14 +4,12 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"io"
 	"math"
 	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
 
-	"ursula/core/base/buggify"
 	"ursula/core/base/iolock"
 	"ursula/core/stream"
 )
@@ -210,53 +208,4 @@ func refuseLocal(r *bufio.Reader) error {
 		return errors.New("the snapshot names tables of another node")
 	}
 	return nil
-}
-
-// InstallSnapshot implements raft.Transport. It sends a local snapshot in its portable form.
-func (t *checkedTransport) InstallSnapshot(
-	id raft.ServerID, to raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
-) error {
-	buggify.Delay("raftgroup: between opening a snapshot and sending it")
-	content := bufio.NewReaderSize(data, decoderBuffer)
-	if !isLocal(content) {
-		return t.Transport.InstallSnapshot(id, to, request, response, content)
-	}
-	release, err := t.memory.awaitSnapshot(t.closing, string(id), request.Size)
-	if err != nil {
-		return err
-	}
-	defer release()
-	applied, state, err := decodeSnapshot(t.index, content)
-	if err != nil {
-		return err
-	}
-	defer state.Release()
-	frozen := stateSnapshot{applied, state.Freeze()}
-	defer frozen.Release()
-	return frozen.portable(func(content io.Reader, size int64) error {
-		request.Size = size
-		return t.Transport.InstallSnapshot(id, to, request, response, content)
-	})
-}
-
-// portable calls the given function with a reader of the portable snapshot and its size. It encodes the state twice,
-// once for the size and once for the content, to avoid buffering it in memory.
-func (f stateSnapshot) portable(use func(content io.Reader, size int64) error) error {
-	size, err := f.WriteTo(io.Discard)
-	if err != nil {
-		return err
-	}
-	from, to := io.Pipe()
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer from.Close()
-	writer.Go(func() {
-		buffered := bufio.NewWriterSize(to, decoderBuffer)
-		_, err := f.WriteTo(buffered)
-		if err == nil {
-			err = buffered.Flush()
-		}
-		_ = to.CloseWithError(err)
-	})
-	return use(from, size)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/pacer"
 	"ursula/core/base/trace"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
@@ -60,6 +61,8 @@ type Options struct {
 	Repair Repair
 	// Memory bounds what the replicas of a node need to follow their logs. Optional.
 	Memory *Memory
+	// Pacer paces the snapshots that are sent to learners. Optional.
+	Pacer *pacer.Pacer
 	// Timers holds Raft's timeouts. If it is not set, the engine uses values that suit a group with a single voter.
 	Timers Timers
 	// Elections is where the engine counts campaigns, won elections and leader changes. Several engines may share the

@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
+	"ursula/core/base/pacer"
 	"ursula/core/stream"
 )
 
@@ -45,6 +46,7 @@ type checkedTransport struct {
 
 	log     outlinedLog // zero if the transport loads entries itself
 	memory  *Memory
+	pacer   *pacer.Pacer
 	closing context.Context
 }
 

@@ -136,6 +136,7 @@ func (m *machine) repair(cause error, index uint64) bool {
 		o.Logger.Error("the stream index "+problem+"; the replica pauses until it is repaired", "group", o.Group, "error", cause)
 	}
 	defer e.repairPause.begin()()
+	defer o.Pacer.Hurry()()
 	peers, _ := without(e.Voters(), o.NodeID)
 	source, err := m.repairFrom(peers)
 	switch {

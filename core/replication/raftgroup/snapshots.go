@@ -15,6 +15,7 @@ import (
 
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
+	"ursula/core/base/pacer"
 	"ursula/core/storage/raftsnap"
 	"ursula/core/stream"
 )
@@ -100,6 +101,8 @@ type snapshotStore struct {
 	arrived        *atomic.Pointer[decoder] // points to machine.arrived
 	snapshotTables *snapshotTables
 	index          *stream.Index
+	self           raft.ServerID
+	pacer          *pacer.Pacer
 
 	mu        sync.Mutex
 	failed    error
@@ -206,6 +209,7 @@ func (w *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	})
 	return &incomingSnapshot{
 		SnapshotSink: sink, last: last, store: w, held: func() bool { return w.holds(index, term, before) },
+		voter: votes(configuration, w.self), unhurry: func() {},
 	}, nil
 }
 
@@ -232,6 +236,8 @@ type incomingSnapshot struct {
 	last     raft.Log // the last entry that the snapshot covers
 	store    *snapshotStore
 	held     func() bool // reports whether the replica already has the snapshot's entries
+	voter    bool        // this node is one in the snapshot's configuration
+	unhurry  func()      // ends the hurry of a voter that receives a snapshot
 	own      bool
 	tables   []stream.Table // the tables that this node's own snapshot refers to
 	received *decoder       // nil until the first byte from the leader
@@ -249,7 +255,9 @@ func (s *incomingSnapshot) Write(b []byte) (int, error) {
 		if s.held() {
 			return 0, heldError{s.last.Index}
 		}
-		s.received = newDecoder(s.store.index)
+		if s.received = newDecoder(s.store.index); s.voter {
+			s.unhurry = s.store.pacer.Hurry()
+		}
 	}
 	if _, err := s.received.Write(b); err != nil {
 		return 0, fmt.Errorf("read snapshot: %w", err)
@@ -259,6 +267,7 @@ func (s *incomingSnapshot) Write(b []byte) (int, error) {
 
 // Close implements raft.SnapshotSink.
 func (s *incomingSnapshot) Close() error {
+	defer s.unhurry()
 	if s.own {
 		return s.store.snapshotTables.commit(s.SnapshotSink, s.tables)
 	}
@@ -284,6 +293,7 @@ func (s *incomingSnapshot) Close() error {
 
 // Cancel implements raft.SnapshotSink.
 func (s *incomingSnapshot) Cancel() error {
+	defer s.unhurry()
 	if s.received != nil {
 		_ = s.received.finish(io.ErrUnexpectedEOF)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
 
+	"ursula/core/base/pacer"
 	"ursula/core/base/stats"
 	"ursula/core/storage/vfs"
 	"ursula/core/stream"
@@ -46,6 +47,9 @@ type Options struct {
 	// MaxOpen limits the files that are kept open between reads. Others are opened by name when they are read, so the directory
 	// must not move. With 0, and with Scratch, each table keeps its file open.
 	MaxOpen int
+	// Pacer paces the writing of tables, by their Urgency (see pacer.Pacer.Begin). Both are optional.
+	Pacer   *pacer.Pacer
+	Urgency func() float64
 	// Released is told that Sweep has a table to delete. It must not block. Optional.
 	Released func()
 	// Failed is told of the first error of each table. It must not block. Optional.

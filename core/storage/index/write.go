@@ -8,11 +8,17 @@ import (
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
+
+	"ursula/core/base/pacer"
+	"ursula/core/storage/vfs"
 )
 
 // filterRows is the number of rows up to which a table gets a Bloom filter. A filter is read in one piece, so those of large
 // tables would crowd everything else out of the cache. A lookup there reads one block instead.
 const filterRows = 1 << 18
+
+// rowBytes is about the size of a row.
+const rowBytes = 128
 
 // write writes the file of a table, and opens it.
 func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) error) error) error {
@@ -28,7 +34,9 @@ func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) 
 		err = files.Remove(name)
 	}
 	if err == nil {
-		t.size, err = writeRows(io.NewOffsetWriter(f, 0), rows, fill)
+		job := s.o.Pacer.Begin(pacer.Index, int64(rows)*rowBytes, s.o.Urgency)
+		defer job.End()
+		t.size, err = writeRows(io.NewOffsetWriter(pacedFile{f, job}, 0), rows, fill, job)
 	}
 	if err == nil && !s.o.Scratch {
 		err = errors.Join(f.Sync(), files.SyncDir(s.o.Dir), s.syncParent())
@@ -38,6 +46,15 @@ func (s *Store) write(t *table, rows int, fill func(add func(key, value []byte) 
 	}
 	return s.attach(t, f)
 }
+
+// pacedFile is a file that a job writes.
+type pacedFile struct {
+	file vfs.File
+	job  *pacer.Job
+}
+
+// WriteAt implements io.WriterAt.
+func (f pacedFile) WriteAt(p []byte, at int64) (int, error) { return f.job.WriteAt(f.file, p, at) }
 
 // syncParent makes the store's directory durable, once.
 func (s *Store) syncParent() error {
@@ -49,7 +66,7 @@ func (s *Store) syncParent() error {
 	return err
 }
 
-func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) error) error) (size int64, err error) {
+func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) error) error, job *pacer.Job) (size int64, err error) {
 	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which testing/synctest would refuse.
 	options := sstable.WriterOptions{
 		TableFormat: sstable.TableFormatPebblev6, Compression: sstable.SnappyCompression, DisableValueBlocks: true,
@@ -58,12 +75,13 @@ func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) err
 	if rows <= filterRows {
 		options.FilterPolicy = filter
 	}
-	out := &writable{to: bufio.NewWriterSize(to, min(4<<10+128*rows, 256<<10))}
+	out := &writable{to: bufio.NewWriterSize(to, min(4<<10+rowBytes*rows, 256<<10))}
 	w := sstable.NewWriter(out, options)
 	err = fill(func(key, value []byte) error {
 		if err := out.failure.Load(); err != nil {
 			return *err
 		}
+		job.Yield()
 		return w.Set(key, value)
 	})
 	if closed := w.Close(); err == nil {

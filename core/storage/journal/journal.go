@@ -38,6 +38,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
 )
 
@@ -55,8 +56,9 @@ type Journal struct {
 	registry *registry
 	writers  []*Writer
 
-	generation uint64
-	lastNumber uint64 // owned by Open, then by the goroutine of tend
+	generation    uint64
+	firstSegments uint64 // the number of the last segment that Open has made
+	lastNumber    uint64 // owned by Open, then by the goroutine of tend
 
 	work    chan struct{} // wakes tend when something changed
 	stop    chan struct{}
@@ -120,6 +122,7 @@ func (j *Journal) start(replay Replay) error {
 		}
 		j.writers = append(j.writers, newWriter(j, shard, s))
 	}
+	j.firstSegments = j.lastNumber
 	return nil
 }
 
@@ -242,6 +245,11 @@ type Options struct {
 	// Fits is asked before Open reads a segment into memory, with its size and the number of live records so far. Its
 	// error makes Open fail. Optional.
 	Fits func(segment, records int64) error
+	// Pacer is told of every write, and paces the zeroing of spare segments. Optional.
+	Pacer *pacer.Pacer
+	// Phase, from 0 to 1, is the share by which each shard's first spare is smaller than the later ones. Replicas fill their
+	// journals alike, so with different phases they prepare their segments at different times.
+	Phase float64
 	// Rand gives segments their salts, crypto/rand when nil.
 	Rand io.Reader
 }

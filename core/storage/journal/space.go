@@ -120,6 +120,7 @@ func (j *Journal) Stats() Stats {
 type room struct {
 	segment  uint64        // number of the segment that takes the next frame
 	free     int64         // bytes of records that the current segment still takes
+	capacity int64         // of the current segment
 	spare    *segment      // follows the current one
 	least    int64         // bytes of records that the spare must take; mostly 0
 	expected frameSizes    // of the frames that the spare will take
@@ -211,6 +212,27 @@ func (w *Writer) Segment() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.room.segment
+}
+
+// noteRoom publishes the leader's position. The caller holds w.mu.
+func (w *Writer) noteRoom() {
+	w.room.segment, w.room.free, w.room.capacity = w.current.number, w.freeBytes(), int64(w.current.capacity)
+}
+
+// spareUrgency is the urgency of preparing the writer's spare. It reaches 1 when the current segment is half full.
+func (w *Writer) spareUrgency() float64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch r := &w.room; {
+	case w.closed:
+		return 1
+	case !r.wanted:
+		return 0
+	case r.least > 0, r.missing != nil, r.capacity < w.journal.options.SegmentBytes/4:
+		return 1
+	default:
+		return 2 * float64(r.capacity-r.free) / float64(r.capacity)
+	}
 }
 
 // roomAhead is the size of the largest Append that needs no more space from the disk.

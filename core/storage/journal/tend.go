@@ -157,6 +157,9 @@ func (w *Writer) setSpare(s *segment, err error) {
 	close(w.room.prepared)
 }
 
+// minShare is the least share of a whole segment that Options.Phase leaves, so that the spare takes more than the reserve.
+const minShare = 1.0 / 3
+
 // createSpare makes a segment for at least so many bytes of records, and discards the one
 // that was too small. A full disk is a passing error; any other error makes the journal fail.
 //
@@ -180,6 +183,8 @@ func (j *Journal) createSpare(shard int, least int64, small *segment, expected f
 	}
 	if full != nil {
 		capacity = need + j.options.ReserveBytes
+	} else if j.options.Phase > 0 && j.writers[shard].Segment() <= j.firstSegments && j.roomFor(2*capacity) == nil {
+		capacity = max(int64(padded(int(float64(capacity)*max(1-j.options.Phase, minShare)))), need)
 	}
 	s, err := j.createSegment(shard, capacity, expected)
 	if err == nil || errors.Is(err, syscall.ENOSPC) || errors.Is(err, ErrClosed) {

@@ -51,7 +51,7 @@ type batch struct {
 func newWriter(j *Journal, shard int, first *segment) *Writer {
 	w := &Writer{journal: j, shard: shard, current: first, offset: headerSize, written: blockBytes}
 	w.changed.L = &w.mu
-	w.room.segment, w.room.free = first.number, w.freeBytes()
+	w.noteRoom()
 	w.room.wanted = true
 	w.room.prepared = make(chan struct{})
 	return w
@@ -250,6 +250,7 @@ func (w *Writer) account(size int64, took time.Duration) {
 	j.count.Frames.Add(1)
 	j.count.Records.Add(int64(records))
 	j.count.Bytes.Add(int64(len(w.buffer)))
+	j.options.Pacer.Appended(len(w.buffer))
 	if j.options.OnSync != nil {
 		j.options.OnSync(len(w.buffer), took)
 	}
@@ -273,7 +274,7 @@ func (w *Writer) finishFrame(err error) {
 	clear(w.batches)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.room.segment, w.room.free = w.current.number, w.freeBytes()
+	w.noteRoom()
 	w.frames++
 	w.changed.Broadcast()
 	if next := w.successor(); next != nil {

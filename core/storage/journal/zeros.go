@@ -4,6 +4,7 @@ import (
 	"errors"
 	"syscall"
 
+	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
 )
 
@@ -46,21 +47,43 @@ func (j *Journal) fill(f vfs.File, h header, expected frameSizes) (zeroed bool, 
 	return zeroed, f.Sync()
 }
 
-// writeZeros syncs each chunk, so that neither an appender's sync nor Close waits for a whole segment.
+// writeZeros syncs after each zeroChunk, so that neither an appender's sync nor Close waits for a whole segment. The paced
+// writes in between are small, and need no sync to reach the disk.
 func (j *Journal) writeZeros(f vfs.File, size int64) error {
+	job := j.options.Pacer.Begin(pacer.Zeroing, size, j.spareUrgency)
+	defer job.End()
 	zeros := make([]byte, min(zeroChunk, size))
-	for at := int64(0); at < size; at += zeroChunk {
+	for at, synced := int64(0), int64(0); at < size; {
 		if j.stopping() {
 			return ErrClosed
 		}
-		if _, err := f.WriteUncached(zeros[:min(zeroChunk, size-at)], at); err != nil {
+		n := min(zeroChunk, size-at)
+		if !job.Urgent() {
+			n = min(n, max(j.options.Pacer.Piece()/2, blockBytes))
+		}
+		if _, err := f.WriteUncached(zeros[:n], at); err != nil {
 			return err
 		}
-		if err := f.Sync(); err != nil {
-			return err
+		if at += n; at-synced >= zeroChunk || at == size {
+			if err := f.Sync(); err != nil {
+				return err
+			}
+			synced = at
 		}
+		job.Wrote(n)
 	}
 	return nil
+}
+
+// spareUrgency is the highest urgency among the writers, because their spares are prepared one after the other.
+func (j *Journal) spareUrgency() (urgency float64) {
+	if j.firstSegments == 0 { // Open waits
+		return 1
+	}
+	for _, w := range j.writers {
+		urgency = max(urgency, w.spareUrgency())
+	}
+	return urgency
 }
 
 // pad returns the frame in the buffer, followed by the zeros to write with it. They replace only zeros.

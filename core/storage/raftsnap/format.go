@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"ursula/core/base/formats"
+	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
 )
 
@@ -83,6 +84,7 @@ func blockSum(b []byte) uint32 {
 type Writer struct {
 	store  *Store
 	file   vfs.File
+	job    *pacer.Job
 	id     string
 	offset int64
 	block  []byte
@@ -90,7 +92,7 @@ type Writer struct {
 }
 
 func newWriter(s *Store, f vfs.File, id string, meta []byte) *Writer {
-	w := &Writer{store: s, file: f, id: id}
+	w := &Writer{store: s, file: f, id: id, job: s.Pacer.Begin(pacer.Snapshot, s.Size(), nil)}
 	w.put(encodeHeader(meta))
 	w.block = make([]byte, blockHeader) // grows, since many snapshots are small
 	return w
@@ -118,6 +120,7 @@ func (w *Writer) Size() int64 { return w.offset }
 
 // Commit makes the snapshot durable and then visible.
 func (w *Writer) Commit() error {
+	defer w.job.End()
 	if len(w.block) > blockHeader {
 		w.flush()
 	}
@@ -133,6 +136,7 @@ func (w *Writer) Commit() error {
 
 // Abort gives the snapshot up.
 func (w *Writer) Abort() error {
+	defer w.job.End()
 	return errors.Join(w.file.Close(), w.store.discard(w.id))
 }
 
@@ -146,7 +150,7 @@ func (w *Writer) put(b []byte) {
 	if w.err != nil {
 		return
 	}
-	n, err := w.file.WriteAt(b, w.offset)
+	n, err := w.job.WriteAt(w.file, b, w.offset)
 	w.offset, w.err = w.offset+int64(n), err
 }
 

@@ -20,6 +20,7 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/iolock"
+	"ursula/core/base/pacer"
 	"ursula/core/storage/vfs"
 )
 
@@ -30,6 +31,9 @@ const (
 
 // Store is the snapshots of one group. Its methods may be called concurrently.
 type Store struct {
+	// Pacer paces the writing of snapshots. It may be set before the first Create.
+	Pacer *pacer.Pacer
+
 	fs   vfs.FS
 	dir  string
 	mu   iolock.Mutex // serialises commits and their clean-up

@@ -2,7 +2,11 @@
 
 package vfs
 
-import "golang.org/x/sys/unix"
+import (
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
 
 // Free implements FS. What is kept back for root does not count.
 func (OS) Free(dir string) (int64, error) {
@@ -20,4 +24,10 @@ func (OS) Volume(dir string) (bytes int64, err error) {
 		return 0, err
 	}
 	return int64(s.Blocks) * int64(s.Bsize), nil
+}
+
+// Unlinked implements File.
+func (f file) Unlinked() bool {
+	info, err := f.Stat()
+	return err == nil && info.Sys().(*syscall.Stat_t).Nlink == 0
 }

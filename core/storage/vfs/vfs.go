@@ -76,6 +76,8 @@ type File interface {
 	Truncate(size int64) error
 	// Size returns the size in bytes.
 	Size() (int64, error)
+	// Unlinked reports whether the file is known to have no name left, not even another hard link.
+	Unlinked() bool
 }
 
 // ErrTooLarge says that a file has more bytes than ReadFile may return.

@@ -192,6 +192,12 @@ func (f *watchedFile) Size() (int64, error) {
 	return f.file.Size()
 }
 
+// Unlinked implements File.
+func (f *watchedFile) Unlinked() bool {
+	defer f.w.end(f.w.begin(0))
+	return f.file.Unlinked()
+}
+
 // Close implements File.
 func (f *watchedFile) Close() error {
 	defer f.w.end(f.w.begin(0))

@@ -39,13 +39,16 @@ var ErrTooLarge = errors.New("the live rows exceed the limit of a fold")
 
 // Folder folds any number of messages. It buffers at most twice Limits.Bytes, and the argument of one Add.
 type Folder struct {
+	// Yield is called before each message of a pass, so that a long one can pause.
+	Yield func()
+
 	limits Limits
 	buffer []byte // a fold, followed by new messages, of which the last may be incomplete
 	folded int    // length of that fold
 }
 
 // NewFolder returns a Folder without messages.
-func NewFolder(limits Limits) *Folder { return &Folder{limits: limits} }
+func NewFolder(limits Limits) *Folder { return &Folder{limits: limits, Yield: func() {}} }
 
 // minBatch is the fewest new bytes that are worth a pass over the buffer.
 const minBatch = 1 << 20
@@ -64,7 +67,7 @@ func (f *Folder) Add(stored []byte) error {
 func (f *Folder) Fold() ([]byte, error) {
 	whole := stream.CutJSON(f.buffer)
 	rest := f.buffer[whole:]
-	kept, err := selectMessages(f.buffer[:whole], f.limits)
+	kept, err := selectMessages(f.buffer[:whole], f.limits, f.Yield)
 	if err != nil || len(rest) > f.limits.Bytes {
 		return nil, ErrTooLarge
 	}
@@ -83,12 +86,13 @@ type span struct{ from, to int }
 
 // selectMessages returns the messages of the fold, in order. It goes from the last message to the first, so that it knows at
 // each one what has become of its row.
-func selectMessages(stored []byte, limits Limits) ([]span, error) {
+func selectMessages(stored []byte, limits Limits, yield func()) ([]span, error) {
 	s := selection{
 		rows: map[rowID]*row{}, fields: map[field]struct{}{}, types: map[string]bool{}, controls: map[string]bool{},
 		maxFields: limits.Fields,
 	}
 	for end := len(stored); end > 0; {
+		yield()
 		from := bytes.LastIndexByte(stored[:end-1], '\n') + 1
 		text, _ := stream.CutMessage(stored[from:end])
 		s.visit(parse(text), span{from, from + len(text)})

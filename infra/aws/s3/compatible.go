@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -16,6 +17,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/pacer"
 	"ursula/core/objstore"
 )
 
@@ -30,10 +32,13 @@ func signWithoutAcceptEncoding(stack *middleware.Stack) error {
 }
 
 // contentMD5 returns the upload checksum that stores without aws-chunked understand.
-func contentMD5(parts [][]byte) *string {
+func contentMD5(job *pacer.Job, parts [][]byte) *string {
 	sum := md5.New()
 	for _, part := range parts {
-		sum.Write(part)
+		for piece := range slices.Chunk(part, 64<<10) {
+			job.Yield()
+			sum.Write(piece)
+		}
 	}
 	return aws.String(base64.StdEncoding.EncodeToString(sum.Sum(nil)))
 }

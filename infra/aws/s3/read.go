@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
+	"ursula/core/base/pacer"
 	"ursula/core/objstore"
 )
 
@@ -157,6 +158,7 @@ var errPosition = errors.New("position before the first byte")
 
 // joined reads the concatenation of parts without copying them first.
 type joined struct {
+	job      *pacer.Job // the SDK hashes what it reads
 	parts    [][]byte
 	size, at int64
 	rest     net.Buffers // what follows at
@@ -172,6 +174,7 @@ func join(parts [][]byte) *joined {
 
 // Read implements io.Reader.
 func (j *joined) Read(p []byte) (int, error) {
+	j.job.Yield()
 	n, err := j.rest.Read(p)
 	j.at += int64(n)
 	return n, err

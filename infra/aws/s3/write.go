@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"ursula/core/base/pacer"
 	"ursula/core/objstore"
 )
 
@@ -41,7 +42,7 @@ func (b *Store) put(ctx context.Context, op, key string, parts [][]byte, conditi
 	}
 	in := &s3.PutObjectInput{Bucket: &b.options.Bucket, Key: aws.String(b.prefix + key)}
 	if b.custom {
-		in.ContentMD5 = contentMD5(parts)
+		in.ContentMD5 = contentMD5(pacer.From(ctx), parts)
 	}
 	if condition != nil {
 		condition(in)
@@ -53,6 +54,7 @@ func (b *Store) put(ctx context.Context, op, key string, parts [][]byte, conditi
 	var out *s3.PutObjectOutput
 	err := paced(ctx, func() (err error) {
 		body := join(parts)
+		body.job = pacer.From(ctx)
 		in.Body, in.ContentLength = body, &body.size
 		out, err = b.client.PutObject(ctx, in, how...)
 		return err

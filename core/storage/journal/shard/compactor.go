@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/storage/journal"
 )
 
@@ -46,6 +47,11 @@ type Files interface {
 // Compactor bounds the journal bytes of one shard. Run does the work; the other methods may
 // be called concurrently with it.
 type Compactor struct {
+	// Pacer and Phase may be set before Run. With a Pacer, each group has a limit of its own, which also depends on Phase
+	// (see pacer.Offset). So neither the groups of a node nor the replicas of a group take their snapshots together.
+	Pacer *pacer.Pacer
+	Phase float64
+
 	limit int64
 	log   *slog.Logger
 	wake  chan struct{}
@@ -65,6 +71,8 @@ const (
 	// after each round they rest so many times as long. shortestRest is the shortest rest.
 	shrinkShare  = 3
 	shortestRest = 100 * time.Millisecond
+	// maxLead is the largest share of the limit by which a group takes its snapshot early.
+	maxLead = 3.0 / 8
 )
 
 // NewCompactor returns a compactor without groups that keeps the segments that
@@ -126,11 +134,7 @@ func (c *Compactor) compact(ctx context.Context, files Files) error {
 		return c.shrink(ctx, files)
 	}
 	for ctx.Err() == nil && c.mayMove(files) {
-		horizon, over := c.excess(files)
-		if !over {
-			return nil
-		}
-		g := c.holder(horizon)
+		g, horizon := c.holder(files.Segments())
 		if g == nil {
 			return nil
 		}
@@ -177,34 +181,43 @@ func newest(files Files) (number uint64) {
 	return number
 }
 
-// excess returns the number of the first segment that may stay. Earlier segments exceed the
-// limit.
-func (c *Compactor) excess(files Files) (horizon uint64, over bool) {
-	segments := files.Segments()
+// horizonAt returns the number of the first segment that may stay, or 0 if all may. Earlier segments exceed the limit.
+func horizonAt(segments []journal.SegmentInfo, limit int64) uint64 {
 	var held int64
 	for i := len(segments) - 1; i >= 0; i-- {
 		held += segments[i].Bytes
-		if held > c.limit && segments[i].Closed && i+1 < len(segments) {
-			return segments[i+1].Number, true
+		if held > limit && segments[i].Closed && i+1 < len(segments) {
+			return segments[i+1].Number
 		}
 	}
-	return 0, false
+	return 0
 }
 
-// holder returns the group with the most live bytes before horizon.
-func (c *Compactor) holder(horizon uint64) Group {
-	var most Group
-	var bytes int64
+// holder returns the group with the most live bytes beyond its limit, or nil, and the horizon of that limit.
+func (c *Compactor) holder(segments []journal.SegmentInfo) (most Group, horizon uint64) {
+	var bytes, all int64
+	stagger := c.Pacer.Active()
 	for _, g := range c.all() {
-		if n := g.LiveBefore(horizon); n > bytes {
-			most, bytes = g, n
+		limit := c.limit
+		if stagger {
+			limit -= int64(maxLead * pacer.Offset(g.ID(), c.Phase) * float64(limit))
+		}
+		if own := horizonAt(segments, limit); own > 0 {
+			n := g.LiveBefore(own)
+			if all += n; n > bytes {
+				most, horizon, bytes = g, own, n
+			}
 		}
 	}
-	return most
+	c.Pacer.SetBacklog(pacer.Snapshot, all)
+	return most, horizon
 }
 
 // free makes a group release its records before horizon. It copies those that a snapshot does not free.
 func (c *Compactor) free(ctx context.Context, g Group, horizon uint64) error {
+	job := c.Pacer.Begin(pacer.Snapshot, 0, nil)
+	defer job.End()
+	defer job.Yield() // many groups may have snapshots that are too small to rest in
 	if err := g.Compact(ctx); err != nil || g.LiveBefore(horizon) == 0 {
 		return err
 	}

@@ -140,7 +140,7 @@ func (m *FS) Remove(name string) error {
 		if err != nil {
 			return err
 		}
-		m.used -= n.pages()
+		m.unlink(n)
 		dir, base := m.split(name)
 		dir.apply(entryChange{removed: base})
 		return nil
@@ -159,7 +159,7 @@ func (m *FS) Rename(from, to string) error {
 		}
 		dir, base := m.split(to)
 		if replaced := dir.entries[base]; replaced != nil {
-			m.used -= replaced.pages()
+			m.unlink(replaced)
 		}
 		dir.apply(entryChange{removed: path.Base(from), added: base, node: n})
 		return nil
@@ -221,10 +221,16 @@ func (m *FS) link(name string, n *node) error {
 		return missing(OpCreate, name)
 	}
 	if replaced := dir.entries[base]; replaced != nil {
-		m.used -= replaced.pages()
+		m.unlink(replaced)
 	}
 	dir.apply(entryChange{added: base, node: n})
 	return nil
+}
+
+// unlink frees the space of a file that loses its name, even if it is open.
+func (m *FS) unlink(n *node) {
+	m.used -= n.pages()
+	n.unlinked = true
 }
 
 func missing(op Op, name string) error {

@@ -98,6 +98,13 @@ func (f *file) Size() (int64, error) {
 	return f.node.data.size, nil
 }
 
+// Unlinked implements vfs.File.
+func (f *file) Unlinked() bool {
+	f.fs.mu.Lock()
+	defer f.fs.mu.Unlock()
+	return f.node.unlinked
+}
+
 // Close implements vfs.File.
 func (f *file) Close() error { return nil }
 
@@ -111,8 +118,9 @@ func (f *file) change(op Op, do func() error) error {
 // grow runs do and accounts for the pages that it adds or frees.
 func (f *file) grow(do func()) {
 	before := f.node.pages()
-	do()
-	f.fs.used += f.node.pages() - before
+	if do(); !f.node.unlinked {
+		f.fs.used += f.node.pages() - before
+	}
 }
 
 // content is the bytes of a file. Its pages never change, so copies share them. A nil page
@@ -169,6 +177,7 @@ func (c *content) resize(size int64) {
 type node struct {
 	data, synced content
 	changed      time.Time
+	unlinked     bool
 	dirty        map[int64]struct{} // pages written since the last sync
 }
 

@@ -1,0 +1,196 @@
+package pacer
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"ursula/core/base/invariants"
+)
+
+const (
+	// slice is how long a job computes between two rests. All jobs without urgency together compute for one in cpuShare
+	// of the time.
+	slice    = 300 * time.Microsecond
+	cpuShare = 5
+
+	// Without urgency, each kind writes diskLead times as fast as the journal, and at least minDiskRate bytes a second.
+	diskLead    = 4
+	minDiskRate = 8 << 20
+
+	// minSize is the size that a smaller job counts as. Otherwise a single append would end its rests.
+	minSize = 1 << 20
+	// hurriedPieces is how many pieces a job at full speed writes between two syncs.
+	hurriedPieces = 32
+
+	// maxRest bounds how late a job notices that it has become urgent.
+	maxRest = 50 * time.Millisecond
+	// timerSlack is how much of a late wake-up the next rest makes up for.
+	timerSlack = time.Millisecond
+)
+
+// Job is one piece of background work, such as a snapshot or the upload of an object. Its methods may be called concurrently.
+// Yield, Wrote and WriteAt may sleep, so call them without a lock that requests need.
+type Job struct {
+	p       *Pacer
+	kind    Kind
+	size    int64
+	urgency func() float64
+	began   time.Time
+	before  int64 // Pacer.appended at the beginning
+
+	// Guarded by p.mu.
+	resumed  time.Time // when the last rest ended
+	written  int64
+	unsynced int64
+	ended    bool
+}
+
+// Begin begins a job of about size bytes, or 0 if that is unknown. urgency may be nil, and must not block.
+func (p *Pacer) Begin(k Kind, size int64, urgency func() float64) *Job {
+	if p == nil {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now, w := time.Now(), &p.work[k]
+	if w.jobs++; w.jobs == 1 {
+		w.since = now
+	}
+	w.left += size
+	return &Job{p: p, kind: k, size: size, urgency: urgency, began: now, before: p.appended, resumed: now}
+}
+
+// End ends the job. It rests no more afterwards, and a second call does nothing.
+func (j *Job) End() {
+	if j == nil {
+		return
+	}
+	j.p.mu.Lock()
+	defer j.p.mu.Unlock()
+	if j.ended {
+		return
+	}
+	j.ended = true
+	w := &j.p.work[j.kind]
+	w.left -= max(j.size-j.written, 0)
+	if w.jobs--; w.jobs == 0 {
+		w.busy += time.Since(w.since)
+	}
+}
+
+type contextKey struct{}
+
+// With returns a context that carries the job to the code that does its work.
+func With(ctx context.Context, j *Job) context.Context {
+	return context.WithValue(ctx, contextKey{}, j)
+}
+
+// From returns the job of a context, or nil.
+func From(ctx context.Context) *Job {
+	j, _ := ctx.Value(contextKey{}).(*Job)
+	return j
+}
+
+// Yield rests if the job has computed for a slice. Call it between steps that take less than that.
+func (j *Job) Yield() {
+	if j == nil {
+		return
+	}
+	j.p.mu.Lock()
+	worked := time.Since(j.resumed)
+	j.p.mu.Unlock()
+	if worked >= slice {
+		j.rest(&j.p.cpu, min(worked, 3*slice)*cpuShare) // a longer step has probably waited
+	}
+}
+
+// Wrote counts bytes that the job has put on the disk or the network, and rests for them.
+func (j *Job) Wrote(bytes int64) {
+	if j == nil {
+		return
+	}
+	p, w := j.p, &j.p.work[j.kind]
+	p.mu.Lock()
+	if !j.ended {
+		w.left -= min(bytes, max(j.size-j.written, 0))
+	}
+	j.written += bytes
+	rate := max(minDiskRate, diskLead*max(p.current.bytes, p.previous.bytes))
+	p.mu.Unlock()
+	j.rest(&w.disk, time.Duration(bytes*int64(time.Second)/rate))
+}
+
+// Urgent reports whether the job runs at full speed now.
+func (j *Job) Urgent() bool { return j == nil || j.slack() == 0 }
+
+// slack returns 1 minus the urgency, and at least 0.
+func (j *Job) slack() float64 {
+	urgency := 0.0
+	if j.urgency != nil {
+		urgency = j.urgency()
+	}
+	p, now := j.p, time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if j.ended || !p.active(now) {
+		return 0
+	}
+	arisen := 2 * float64(p.appended-j.before) / float64(max(j.size, j.written, minSize))
+	return max(0, 1-max(urgency, arisen, float64(now.Sub(j.began))/float64(MaxDelay)))
+}
+
+// rest takes a resource for a period, of which the job has used the beginning, and sleeps until the period ends.
+func (j *Job) rest(takenUntil *time.Time, period time.Duration) {
+	if slack := j.slack(); slack > 0 {
+		j.p.mu.Lock()
+		wait := min(max(time.Until(*takenUntil), -timerSlack)+time.Duration(slack*float64(period)), maxRest)
+		*takenUntil = time.Now().Add(wait)
+		j.p.mu.Unlock()
+		if wait > 0 {
+			invariants.Mark("pacer: background work rests")
+			time.Sleep(wait)
+		}
+	}
+	j.p.mu.Lock()
+	defer j.p.mu.Unlock()
+	j.resumed = time.Now()
+}
+
+// File is a file that a job writes.
+type File interface {
+	io.WriterAt
+	Sync() error
+}
+
+// WriteAt writes to f in pieces, and syncs and rests after each. The kernel would otherwise write the whole file at once, at the
+// final sync, and appends would queue behind it. The caller must still sync the last piece.
+func (j *Job) WriteAt(f File, b []byte, at int64) (n int, err error) {
+	if j == nil {
+		return f.WriteAt(b, at)
+	}
+	for n < len(b) && err == nil {
+		piece := j.p.piece
+		if j.Urgent() {
+			piece *= hurriedPieces
+		}
+		var wrote int
+		wrote, err = f.WriteAt(b[n:min(len(b), n+int(piece))], at+int64(n))
+		n += wrote
+		if full := j.addUnsynced(int64(wrote), piece); full > 0 && err == nil {
+			err = f.Sync()
+			j.Wrote(full)
+		}
+	}
+	return n, err
+}
+
+// addUnsynced returns the bytes to sync once they fill a piece, and otherwise 0.
+func (j *Job) addUnsynced(bytes, piece int64) (full int64) {
+	j.p.mu.Lock()
+	defer j.p.mu.Unlock()
+	if j.unsynced += bytes; j.unsynced >= piece {
+		full, j.unsynced = j.unsynced, 0
+	}
+	return full
+}

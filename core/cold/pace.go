@@ -1,0 +1,79 @@
+package cold
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/pacer"
+)
+
+const (
+	// leadShare: while jobs are paced, a checkpoint starts early by one in so many parts of its interval, so that it still ends in time.
+	leadShare = 64
+	// memoryShare: jobs run at full speed once one in so many parts of the room above a watermark are used.
+	memoryShare = 8
+)
+
+// pace paces the Flusher's jobs. They wait for each other, so all have the urgency of the most urgent one.
+type pace struct {
+	pacer  *pacer.Pacer
+	budget *Budget
+	lead   time.Duration // see leadShare; 0 without a manifest
+
+	flushed  atomic.Int64              // Budget.grown less the unflushed bytes, when those were last counted
+	deadline atomic.Pointer[time.Time] // of the next checkpoint; nil if there is none
+}
+
+// begin begins a job, and returns a context that carries it. It may be called concurrently.
+func (p *pace) begin(ctx context.Context, k pacer.Kind, size int64) (context.Context, *pacer.Job) {
+	job := p.pacer.Begin(k, size, p.urgency)
+	return pacer.With(ctx, job), job
+}
+
+// measured records the node's unflushed bytes, which were counted when Budget.grown had the given value, and the deadlines of the
+// groups' checkpoints.
+func (p *pace) measured(unflushed, grown int64, groups []*replica) {
+	p.flushed.Store(grown - unflushed)
+	var next *time.Time
+	var owed int64
+	for _, r := range groups {
+		if r.Leads() {
+			owed += r.Unflushed()
+		}
+		if r.published != nil && (next == nil || r.published.due.Before(*next)) {
+			next = new(r.published.due)
+		}
+	}
+	p.deadline.Store(next)
+	p.pacer.SetBacklog(pacer.Flush, owed)
+}
+
+// urgency reaches 1 long before an append could be refused, and when a checkpoint is due.
+func (p *pace) urgency() float64 {
+	if p.budget.expected.Load() > 0 { // a large write waits for room
+		return 1
+	}
+	m := p.budget.targets()
+	above := func(bytes, mark int64) float64 {
+		return memoryShare * float64(bytes-mark) / float64(max(m.Reject-mark, 1))
+	}
+	urgency := max(above(p.budget.grown.Load()-p.flushed.Load(), m.Flush), above(p.budget.Hot(), m.Evict))
+	if due := p.deadline.Load(); due != nil {
+		urgency = max(urgency, 1-float64(time.Until(*due))/float64(max(p.lead, 1)))
+	}
+	return urgency
+}
+
+// start returns when a group's next checkpoint starts. All groups of all nodes begin their intervals together. So under load, each
+// starts one checkpoint of a term early, by an offset of its own.
+func (p *pace) start(r *replica) time.Time {
+	switch due := r.published.due; {
+	case !r.published.periodic || !p.pacer.Active():
+		return due
+	case r.published.staggered:
+		return due.Add(-p.lead)
+	default:
+		return due.Add(-p.lead - time.Duration(pacer.Offset(r.ID(), 0)*float64(p.lead*leadShare/2)))
+	}
+}
