@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
@@ -40,6 +41,7 @@ type world struct {
 	stop     func()
 	outdated error
 	rewrite  time.Duration // from the next restart on
+	pacer    *pacer.Pacer  // likewise
 	pause    atomic.Int64  // before each Get and Put of the flusher
 	requests int           // for backups
 
@@ -99,7 +101,7 @@ func (w *world) restart(t tester) {
 		w.stop()
 	}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Compress: always,
+		Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Compress: always, Pacer: w.pacer,
 		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
 	})
 	w.flusher.Claimed(w.store, testStore)

@@ -49,7 +49,7 @@ func (p *pace) measured(unflushed, grown int64, groups []*replica) {
 	p.pacer.SetBacklog(pacer.Flush, owed)
 }
 
-// urgency reaches 1 long before an append could be refused, and when a checkpoint is due.
+// urgency reaches 1 long before an append could be refused, and half a lead before a checkpoint is due.
 func (p *pace) urgency() float64 {
 	if p.budget.expected.Load() > 0 { // a large write waits for room
 		return 1
@@ -60,7 +60,7 @@ func (p *pace) urgency() float64 {
 	}
 	urgency := max(above(p.budget.grown.Load()-p.flushed.Load(), m.Flush), above(p.budget.Hot(), m.Evict))
 	if due := p.deadline.Load(); due != nil {
-		urgency = max(urgency, 1-float64(time.Until(*due))/float64(max(p.lead, 1)))
+		urgency = max(urgency, 2-2*float64(time.Until(*due))/float64(max(p.lead, 1)))
 	}
 	return urgency
 }

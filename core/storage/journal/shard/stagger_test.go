@@ -1,0 +1,46 @@
+package shard
+
+import (
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"ursula/core/base/pacer"
+	"ursula/core/base/pacer/pacertest"
+)
+
+// All groups have records in the first segment, as they do under even load.
+func TestGroupsAndReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
+	const groups, limit = 6, 16
+	replicas := make(map[string][]int) // by snapshot: the journal's length when each replica took it
+	for _, phase := range []float64{0, 1.0 / 3, 2.0 / 3} {
+		synctest.Test(t, func(t *testing.T) {
+			var actions []string
+			c := NewCompactor(10*limit, slog.New(slog.DiscardHandler))
+			c.Pacer, c.Phase = pacer.New(0), phase
+			pacertest.Load(t, c.Pacer, 1000)
+			for id := range uint32(groups) {
+				c.Add(&groupModel{id: id, live: map[uint64]int64{1: 1}, actions: &actions})
+			}
+			for length := 1; length <= limit+1; length++ {
+				actions = nil
+				if err := c.compact(t.Context(), newJournal(length)); err != nil || len(actions) > 2 || len(actions) > 0 && length <= limit/2 {
+					t.Errorf("with %d segments: %s, %v", length, strings.Join(actions, ", "), err)
+				}
+				for _, a := range actions {
+					replicas[a] = append(replicas[a], length)
+				}
+			}
+		})
+	}
+	for snapshot, lengths := range replicas {
+		if slices.Sort(lengths); len(slices.Compact(slices.Clone(lengths))) != 3 {
+			t.Errorf("the replicas take %s with %v segments", snapshot, lengths)
+		}
+	}
+	if len(replicas) != groups {
+		t.Errorf("within the limit, the snapshots are %v", replicas)
+	}
+}
