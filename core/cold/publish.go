@@ -47,7 +47,7 @@ func (p *publisher) publish(ctx context.Context) {
 	}
 }
 
-// checkpoint writes a group's checkpoint as a paced job.
+// checkpoint writes a group's checkpoint as a job, which is paced unless the checkpoint is urgent.
 func (p *publisher) checkpoint(ctx context.Context, r *replica) bool {
 	if now := time.Now(); !r.published.staggered && now.Before(r.published.due) && !now.Before(p.pace.start(r)) {
 		r.published.staggered = true
@@ -55,10 +55,10 @@ func (p *publisher) checkpoint(ctx context.Context, r *replica) bool {
 			r.compaction.due = now
 		}
 	}
-	ctx, job := p.pace.begin(ctx, pacer.Checkpoint, r.Unflushed())
+	paced, job := p.pace.begin(ctx, pacer.Checkpoint, r.Unflushed())
 	defer job.End()
-	if r.Urgent() {
-		defer p.pace.pacer.Hurry()()
+	if !r.Urgent() {
+		ctx = paced
 	}
 	return p.checkpoints.checkpoint(ctx, r)
 }

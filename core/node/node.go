@@ -176,7 +176,7 @@ func (n *Node) wire(id datadir.Identity) error {
 	n.journal = &journals{groups: n.groups, files: o.FS, dir: o.Dir, room: o.Room, pacer: o.Pacer, loads: make([]atomic.Int64, o.Shards)}
 	n.proposer = &proposer{groups: n.groups, journal: n.journal, now: set.Now, maxStreams: o.MaxStreams}
 	n.proposer.grace.Store(o.ExpiryGrace.Milliseconds())
-	n.store = &objectStore{groups: n.groups, proposer: n.proposer, tracer: o.Tracer, log: o.Logger, pacer: o.Pacer}
+	n.store = &objectStore{groups: n.groups, proposer: n.proposer, tracer: o.Tracer, log: o.Logger}
 	n.proposer.store = n.store
 	if err := n.store.open(o, n.ClusterMetadata(fence.IdentityKey), fence.Options{
 		Refuse: func(reason error) error { return n.directory.Refuse(reason, o.Now()) },

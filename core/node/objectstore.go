@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/pacer"
 	"ursula/core/base/trace"
 	"ursula/core/cold"
 	"ursula/core/cold/audit"
@@ -42,7 +41,6 @@ type objectStore struct {
 	proposer *proposer
 	tracer   trace.Tracer
 	log      *slog.Logger
-	pacer    *pacer.Pacer
 
 	objects Objects
 	roots   objstore.Conditional // where the manifest goes; nil without one
@@ -146,7 +144,6 @@ func (s *objectStore) awaitCheckpoint(ctx context.Context, g *replica.Group) boo
 	if s.roots == nil || c == nil {
 		return s.roots == nil
 	}
-	defer s.pacer.Hurry()() // the checkpoint may be queued behind paced jobs
 	for index := c.Applied(); ; {
 		if stored := g.Engine.Replica().Stored(); stored.Oldest == 0 || stored.Index >= index {
 			return true
