@@ -185,6 +185,15 @@ func TestNoSnapshot(t *testing.T) {
 	}
 }
 
+func TestNodesAndEdgesReportSchedulingLatencyInFewBuckets(t *testing.T) {
+	for _, edge := range []bool{false, true} {
+		series := busyOf(t, edge).scrape()["go_sched_latencies_seconds"].GetMetric()
+		if len(series) != 1 || series[0].Histogram.GetSampleCount() == 0 || len(series[0].Histogram.Bucket) > 10 {
+			t.Errorf("edge: %v: %v", edge, series)
+		}
+	}
+}
+
 func TestJournalSyncs(t *testing.T) {
 	s := newServer(t, func(http.ResponseWriter, *http.Request) {})
 	s.telemetry.Synced(4096, 130*time.Microsecond)
