@@ -10,6 +10,7 @@
 package console
 
 import (
+	"context"
 	"crypto/sha256"
 	"embed"
 	"encoding/base64"
@@ -17,6 +18,7 @@ import (
 	"net/http"
 	"strings"
 
+	"ursula/control/history"
 	"ursula/control/placement"
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
@@ -40,6 +42,10 @@ type Options struct {
 	// Status describes the servers. It reports false while that is not known, or never will be
 	// here. It may take some seconds.
 	Status func() (placement.Status, bool)
+
+	// History returns the recent appends of a member, or with "" those of this server. It is called
+	// concurrently, and returns when ctx ends.
+	History func(ctx context.Context, member string) ([]history.Sample, error)
 
 	// EdgeHealth describes the edge that serves the console, which is not in Status. It is nil on nodes.
 	EdgeHealth func() placement.Health

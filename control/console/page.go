@@ -147,6 +147,17 @@ func rate(perSecond float64) string {
 	return number(int64(perSecond)) + "/s"
 }
 
+// latency formats a short duration with two or three digits.
+func latency(d time.Duration) string {
+	switch ms := d.Seconds() * 1000; {
+	case ms < 10:
+		return fmt.Sprintf("%.2g ms", ms)
+	case ms < 999.5:
+		return fmt.Sprintf("%.0f ms", ms)
+	}
+	return fmt.Sprintf("%.3g s", d.Seconds())
+}
+
 // dollarsOf formats a cost, of which a few cents count.
 func dollarsOf(amount float64) string {
 	switch {

@@ -27,7 +27,7 @@ func (c *Console) servers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.render(w, r, http.StatusOK, "Servers", h.Div(h.Class("heading"), h.H1(g.Text("Servers"))),
-		g.El("live-region", h.ID("live"), c.health(s), sums(s), nodes(s), groups(s), moves(s)))
+		g.El("live-region", h.ID("live"), c.health(s), sums(s), nodes(s), c.appends(r.Context(), s), groups(s), moves(s)))
 }
 
 // mayAdminister returns the status and the cause of a refusal, or 0.

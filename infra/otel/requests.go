@@ -50,8 +50,11 @@ func newRequests(routes Routes, now time.Time) *requests {
 
 // record counts an answer. Status 0 means that there was none, an abort.
 func (q *requests) record(r *http.Request, status int, took time.Duration) {
-	route, method := q.routes.Of(r), methodIndex(r.Method)
-	q.cells[(route*len(methods)+method)*len(classes)+classIndex(status)].add(took)
+	q.cell(q.routes.Of(r), r.Method, status).add(took)
+}
+
+func (q *requests) cell(route int, method string, status int) *cell {
+	return &q.cells[(route*len(methods)+methodIndex(method))*len(classes)+classIndex(status)]
 }
 
 func methodIndex(method string) int {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"time"
 
 	"go.opentelemetry.io/otel/attribute"
@@ -108,6 +109,12 @@ func (t *Telemetry) instrument(o *Options) (err error) {
 
 // Handler answers scrapes in the Prometheus text format.
 func (t *Telemetry) Handler() http.Handler { return t.scrape }
+
+// Durations returns the histogram of the requests with a route and method that were answered 2xx: the upper
+// bounds of its buckets, and their counts since the start. The last bucket has no bound.
+func (t *Telemetry) Durations(route int, method string) ([]time.Duration, []uint64) {
+	return slices.Clone(bounds[:]), t.requests.cell(route, method, http.StatusOK).read().BucketCounts
+}
 
 // Tracer continues the traces that Middleware begins. It is nil if nothing is traced.
 func (t *Telemetry) Tracer() port.Tracer {

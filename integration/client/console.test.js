@@ -157,6 +157,23 @@ test("what the servers do is kept up to date, and says so if it is not", async (
   await page.getByText("Healthy").waitFor();
 });
 
+test("a person sees the rate and latency of recent appends, also from before the page was opened", async () => {
+  await create("plotted", { contentType: json, headers });
+  const appended = await fetch(direct("plotted"), { method: "POST", headers: { ...headers, "Content-Type": json }, body: "1" });
+  expect(appended.status).toBe(204);
+  await page.goto(`${admin}/console/servers`);
+  const node = page.getByRole("group", { name: /^Node / });
+  await node.getByText(/peak p99 [\d.]+ m?s at/).waitFor();
+  // An idle interval has a rate, and no latency.
+  await page.waitForFunction(() => {
+    const [rate, p99] = ["path.rate", "path.p99"].map((line) => document.querySelector(line).getBoundingClientRect());
+    return p99.width > 0 && rate.right > p99.right;
+  });
+  await page.reload();
+  expect(await node.getByRole("figure").count()).toBe(2);
+  expect(problems).toEqual([]);
+});
+
 test("a person creates a stream with a title, closes it and deletes it", async () => {
   await page.goto(`${admin}/`);
   const fill = async (name, ttl) => {

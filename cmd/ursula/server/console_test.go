@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
+	"ursula/integration/wire"
 )
 
 func TestTheConsoleShowsAStandaloneNode(t *testing.T) {
@@ -57,6 +59,34 @@ func TestTheConsoleOfAnEdge(t *testing.T) {
 			s.admin.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/console/"+path, nil))
 			return w.Code == http.StatusOK && (path == "" || strings.Contains(w.Body.String(), "Healthy")), w.Body.String()
 		})
+	}
+}
+
+// Members and edges ask the member that has served an append for its history.
+func TestTheConsolePlotsTheAppendsOfOtherServers(t *testing.T) {
+	t.Parallel()
+	nodes := run(t, trio(t, func() config.Config { return plain(t) })...)
+	edge := run(t, edgeOf(nodes))[0]
+	for _, s := range []running{nodes[1], edge} {
+		await(t, func() (bool, string) {
+			reply, err := clientOf(s).Create(t.Context(), "plotted", nil, wire.Type("text/plain"))
+			if err == nil && reply.OK() {
+				reply, err = clientOf(s).Append(t.Context(), "plotted", []byte("a"), wire.Type("text/plain"))
+			}
+			return err == nil && reply.OK(), fmt.Sprint(reply, err)
+		})
+	}
+	for s, wanted := range map[*Server][]string{
+		nodes[0].Server: {"Node 2</h3><figure"},
+		edge.Server:     {"Node 2</h3><figure", "This edge</h3><figure"},
+	} {
+		for _, want := range append(wanted, `Node 1</h3><p class="muted">No appends`) {
+			await(t, func() (bool, string) {
+				w := httptest.NewRecorder()
+				s.admin.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1/console/servers", nil))
+				return strings.Contains(w.Body.String(), want), "no " + want + " in " + w.Body.String()
+			})
+		}
 	}
 }
 

@@ -11,10 +11,12 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
 	"ursula/control/cluster"
+	"ursula/control/history"
 	"ursula/control/membership"
 	"ursula/control/scrub"
 	"ursula/control/stores"
 	"ursula/core/base/pacer"
+	"ursula/core/base/rpc"
 	"ursula/core/cold"
 	"ursula/core/cold/heartbeat"
 	"ursula/core/node"
@@ -164,6 +166,7 @@ func (s *Server) startMember() error {
 	m, reports := s.cluster, s.reports()
 	m.node, reports.Cold = s.node, s.stores.Peers.Report
 	m.Start(s.node, reports, s.stores.Peers.Mirror().Retry)
+	history.Call.Handle(m.Links, func(context.Context, string, rpc.None) ([]history.Sample, error) { return s.history.Samples(), nil })
 
 	operations, o := m.Admin(s.node), adminOptions(m.id, s.log)
 	o.Secret, o.Stop, o.Digest = m.Secret.Get, s.quit, operations.Digest

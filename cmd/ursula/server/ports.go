@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/rand"
 	"log/slog"
 	"net"
@@ -14,6 +15,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/cluster"
 	"ursula/control/console"
+	"ursula/control/history"
 	"ursula/control/placement"
 	"ursula/core/base/rpc"
 	"ursula/core/httpapi"
@@ -106,7 +108,7 @@ func (s *Server) openPublic() error {
 	})
 
 	url := func(r *http.Request) string { return publicURL(c, r) }
-	o := console.Options{Streams: s.telemetry.Middleware(s.handler), Access: s.access, URL: url, Status: s.status}
+	o := console.Options{Streams: s.telemetry.Middleware(s.handler), Access: s.access, URL: url, Status: s.status, History: s.historyOf}
 	if s.edge != nil {
 		o.EdgeHealth = s.monitor.Health
 	} else if s.cluster == nil {
@@ -182,6 +184,14 @@ func (s *Server) status() (placement.Status, bool) {
 		return s.cluster.Status(), true
 	}
 	return s.standaloneStatus(), true
+}
+
+// historyOf implements console.Options.History.
+func (s *Server) historyOf(ctx context.Context, member string) ([]history.Sample, error) {
+	if member == "" || member == s.config.Cluster.NodeID {
+		return s.history.Samples(), nil
+	}
+	return history.Call.Ask(ctx, s.links, member, rpc.None{})
 }
 
 func (s *Server) standaloneStatus() placement.Status {

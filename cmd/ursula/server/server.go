@@ -24,6 +24,7 @@ import (
 	"ursula/control/admin"
 	"ursula/control/health"
 	"ursula/control/health/watchdog"
+	"ursula/control/history"
 	"ursula/control/membership"
 	"ursula/control/scrub"
 	"ursula/control/stores"
@@ -71,6 +72,7 @@ type Server struct {
 	subscriptions subscriptions
 	handler       *httpapi.Handler
 	telemetry     *otel.Telemetry
+	history       history.Recorder
 	monitor       *health.Monitor
 	scrub         *scrub.Service // nil at an edge
 
@@ -164,6 +166,7 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
+	go s.history.Run(ctx, s.appendDurations)
 	if s.address, err = s.public.Open(s.config.Listen); err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package server
 import (
 	"net/http"
 	"strings"
+	"time"
 
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access/guard"
@@ -58,6 +59,11 @@ const (
 
 func routes() otel.Routes {
 	return otel.Routes{Names: []string{"stream", "live", "control", "other"}, Of: routeOf, Template: templateOf}
+}
+
+// appendDurations implements history.Histogram.
+func (s *Server) appendDurations() ([]time.Duration, []uint64) {
+	return s.telemetry.Durations(routeStream, http.MethodPost)
 }
 
 // routeOf tells requests apart by how long they may take: a live reader waits

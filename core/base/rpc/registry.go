@@ -39,6 +39,7 @@ const (
 	Scrub        Method = 40 // start a step of a scrub, or report its progress
 	Sync         Method = 41 // update what the caller follows in the change feed, and return its changes
 	Vitals       Method = 42 // describe the callee's disk, and how fast the caller answers
+	History      Method = 43 // return the callee's recent append rate and latency
 )
 
 // Calls about a group's data. Package core/replication/forward encodes them.
@@ -131,6 +132,7 @@ func methods() map[Method]Entry {
 		Scrub:        {"scrub", Nodes, third},
 		Sync:         {"sync", Nodes | Edges, third},
 		Vitals:       {"vitals", Nodes, fifth},
+		History:      {"history", Nodes | Edges, fifth},
 	}
 }
 
