@@ -3,10 +3,12 @@ package otel
 import (
 	"context"
 	"slices"
+	"time"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
+	"ursula/core/base/pacer"
 	"ursula/core/objstore/observed"
 )
 
@@ -23,6 +25,9 @@ type figure struct {
 
 // bytes is the unit of bytes in UCUM.
 const bytes = "By"
+
+// nanoseconds is the unit of a counter that is exported in seconds, with fractions.
+const nanoseconds = "ns"
 
 // catalog lists what is read from the snapshot of a node, or of an edge, which keeps
 // nothing. Names are an interface: changing one breaks dashboards.
@@ -223,8 +228,8 @@ func healthMetrics(edge bool) []figure {
 	}...)
 }
 
-// conditionSeries lists the figures of a Snapshot that have labels.
-func conditionSeries(edge bool) []labelled[Snapshot] {
+// labelledSeries lists the figures of a Snapshot that have labels.
+func labelledSeries(edge bool) []labelled[Snapshot] {
 	if edge {
 		return nil
 	}
@@ -234,7 +239,20 @@ func conditionSeries(edge bool) []labelled[Snapshot] {
 			for _, c := range s.Health.Conditions {
 				t(oneIf(c.Holds), attribute.String("condition", c.Name))
 			}
-		}}}
+		}},
+		{"ursula.background", nanoseconds, true, "Time in which background work of this kind was in progress, including its pauses.",
+			byWork(func(u pacer.Usage) int64 { return int64(u.Busy) })},
+		{"ursula.background.backlog", bytes, false, "Bytes that background work of this kind has yet to process.",
+			byWork(func(u pacer.Usage) int64 { return u.Backlog })},
+	}
+}
+
+func byWork(value func(pacer.Usage) int64) func(*Snapshot, tell) {
+	return func(s *Snapshot, t tell) {
+		for _, u := range s.Node.Background {
+			t(value(u), attribute.String("work", u.Kind.String()))
+		}
+	}
 }
 
 func oneIf(condition bool) int64 {
@@ -250,14 +268,13 @@ func observe[T any](meter metric.Meter, figures []labelled[T], snapshot func() (
 	if snapshot == nil {
 		return nil
 	}
-	instruments := make([]metric.Int64Observable, len(figures))
-	observables := make([]metric.Observable, len(figures))
+	instruments := make([]metric.Observable, len(figures))
 	for i := range figures {
 		instrument, err := figures[i].instrument(meter)
 		if err != nil {
 			return err
 		}
-		instruments[i], observables[i] = instrument, instrument
+		instruments[i] = instrument
 	}
 	_, err := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
 		s, ok := snapshot()
@@ -266,11 +283,17 @@ func observe[T any](meter metric.Meter, figures []labelled[T], snapshot func() (
 		}
 		for i := range figures {
 			figures[i].each(&s, func(value int64, labels ...attribute.KeyValue) {
-				o.ObserveInt64(instruments[i], value, metric.WithAttributes(validLabels(labels)...))
+				attributes := metric.WithAttributes(validLabels(labels)...)
+				switch instrument := instruments[i].(type) {
+				case metric.Int64Observable:
+					o.ObserveInt64(instrument, value, attributes)
+				case metric.Float64Observable:
+					o.ObserveFloat64(instrument, time.Duration(value).Seconds(), attributes)
+				}
 			})
 		}
 		return nil
-	}, observables...)
+	}, instruments...)
 	return err
 }
 
@@ -286,7 +309,10 @@ func withoutLabels(figures []figure) (all []labelled[Snapshot]) {
 	return all
 }
 
-func (f *labelled[T]) instrument(meter metric.Meter) (metric.Int64Observable, error) {
+func (f *labelled[T]) instrument(meter metric.Meter) (metric.Observable, error) {
+	if f.unit == nanoseconds {
+		return meter.Float64ObservableCounter(f.name, metric.WithUnit("s"), metric.WithDescription(f.help))
+	}
 	if f.grows {
 		return meter.Int64ObservableCounter(f.name, metric.WithUnit(f.unit), metric.WithDescription(f.help))
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"ursula/core/base/pacer"
 	"ursula/infra/rpc/transport"
 )
 
@@ -139,6 +140,7 @@ func number(v reflect.Value, count *int64) {
 func numbered() (s Snapshot) {
 	s.Health.Conditions = []Condition{{Name: "slow"}}
 	number(reflect.ValueOf(&s).Elem(), new(int64))
+	s.Node.Background = []pacer.Usage{{Kind: pacer.Flush, Busy: 1250 * time.Millisecond, Backlog: 4096}, {Kind: pacer.Scrub}}
 	return s
 }
 

@@ -194,6 +194,22 @@ func TestNodesAndEdgesReportSchedulingLatencyInFewBuckets(t *testing.T) {
 	}
 }
 
+func TestBackgroundWork(t *testing.T) {
+	families := busy(t).scrape()
+	for name, want := range map[string]map[string]float64{
+		"ursula_background_seconds_total": {"work=flush": 1.25, "work=scrub": 0},
+		"ursula_background_backlog_bytes": {"work=flush": 4096, "work=scrub": 0},
+	} {
+		got := map[string]float64{}
+		for _, m := range families[name].GetMetric() {
+			got[m.Label[0].GetName()+"="+m.Label[0].GetValue()] = m.Counter.GetValue() + m.Gauge.GetValue()
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("%s is %v, want %v", name, got, want)
+		}
+	}
+}
+
 func TestJournalSyncs(t *testing.T) {
 	s := newServer(t, func(http.ResponseWriter, *http.Request) {})
 	s.telemetry.Synced(4096, 130*time.Microsecond)

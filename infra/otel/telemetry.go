@@ -104,7 +104,7 @@ func (t *Telemetry) instrument(o *Options) (err error) {
 	if err := observe(meter, clusterCatalog(o.Edge), o.Cluster); err != nil {
 		return err
 	}
-	return observe(meter, append(withoutLabels(catalog(o.Edge)), conditionSeries(o.Edge)...), o.Snapshot)
+	return observe(meter, append(withoutLabels(catalog(o.Edge)), labelledSeries(o.Edge)...), o.Snapshot)
 }
 
 // Handler answers scrapes in the Prometheus text format.
