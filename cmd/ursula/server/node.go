@@ -37,6 +37,7 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 	s.files = shrinkfs.New(s.disk, s.pacer)
 	s.stores = s.newStores(s.files)
 	options := s.nodeOptions()
+	options.FS, options.FreeRemoved, options.Pacer = s.files, s.files.FreeRemoved, s.pacer
 	if s.config.Cluster.Enabled() {
 		if err := s.joinCluster(ctx, &options); err != nil {
 			return err
@@ -67,7 +68,7 @@ func (s *Server) openNode(ctx context.Context) (err error) {
 func (s *Server) nodeOptions() node.Options {
 	c := &s.config
 	return node.Options{
-		FS: s.files, FreeRemoved: s.files.FreeRemoved, Pacer: s.pacer, Dir: c.Data, Engine: c.Engine, NodeID: c.Cluster.NodeID,
+		FS: s.disk, Dir: c.Data, Engine: c.Engine, NodeID: c.Cluster.NodeID,
 		Groups: c.Groups, Shards: s.shards, SegmentBytes: c.SegmentBytes, MaxStreams: c.Limits.Streams, MaxProducers: c.Limits.Producers,
 		CacheStreams: c.Limits.CacheStreams, ExpiryGrace: c.ExpiryGrace,
 		Watermarks: cold.Watermarks{
