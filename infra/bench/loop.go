@@ -8,8 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // loop is a set of workers: each sends its next request when the last one has
@@ -34,17 +32,20 @@ func runLoop(ctx context.Context, w Workload, t Target, opts Options, load *loop
 	}
 	s := measure(load.context(ctx), t, opts, w.Name()+" "+t.Name, rec)
 	load.stop()
-	hist, errors := rec.totals()
+	return load.result(w, t, rec, s), ctx.Err()
+}
+
+func (l *loop) result(w Workload, t Target, rec *recorder, s spent) Result {
 	r := newResult(w, t)
-	r.Errors = errors
-	throughput := float64(hist.TotalCount()) / s.elapsed.Seconds()
+	done, _ := rec.count()
+	throughput := float64(done) / s.elapsed.Seconds()
 	r.add("throughput", throughput, unitRate)
-	if throughput < 0.95*float64(load.rate) {
+	if throughput < 0.95*float64(l.rate) {
 		r.note("the server did not sustain the rate: the latencies leave out requests that were still waiting at the end")
 	}
-	r.addLatencies("latency ", hist)
-	r.addUsage(s, hist.TotalCount())
-	return r, ctx.Err()
+	r.addRecorded("latency", rec)
+	r.addUsage(s, done)
+	return r
 }
 
 // start starts one worker for each set of calls. It opens all connections before the
@@ -155,18 +156,29 @@ const progressEvery = time.Second
 
 // measure lets a load that is already running warm up, then opens the recorder's window
 // for opts.Duration and returns what both sides spent in it. It returns early when ctx ends.
-func measure(ctx context.Context, target Target, opts Options, what string, rec *recorder) spent {
+// The recorders beside get the same window.
+func measure(ctx context.Context, target Target, opts Options, what string, rec *recorder, beside ...*recorder) spent {
 	wait(ctx, opts.Warmup, func(time.Duration) { opts.progress("%s: warming up", what) })
 	m := startMeter(target)
-	rec.open.Store(true)
+	all := append([]*recorder{rec}, beside...)
+	for _, r := range all {
+		r.open.Store(true)
+		defer r.open.Store(false)
+	}
 	var before int64
+	cpu := m.machine
 	wait(ctx, opts.Duration, func(passed time.Duration) {
+		now := readMachineCPU()
+		_, stolen := now.since(cpu)
+		cpu = now
+		for _, r := range all {
+			r.endInterval(stolen)
+		}
 		done, failed := rec.count()
 		opts.progress("%s: %v of %v, %d op/s, %d done, %d errors", what,
 			passed.Round(time.Second), opts.Duration, done-before, done, failed)
 		before = done
 	})
-	rec.open.Store(false)
 	return m.read()
 }
 
@@ -182,99 +194,24 @@ func sleep(ctx context.Context, d time.Duration) {
 
 // wait waits for d or for the end of ctx, and calls tick every second with the time passed.
 func wait(ctx context.Context, d time.Duration, tick func(passed time.Duration)) {
-	end := time.NewTimer(d)
-	defer end.Stop()
 	ticker := time.NewTicker(progressEvery)
 	defer ticker.Stop()
+	end := time.NewTimer(d)
+	defer end.Stop()
 	start := time.Now()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-end.C:
+			select { // the last tick is due at the same moment
+			case <-ticker.C:
+				tick(time.Since(start))
+			default:
+			}
 			return
 		case <-ticker.C:
 			tick(time.Since(start))
 		}
 	}
-}
-
-// Latencies are recorded in microseconds, from one to a minute, to three digits.
-const (
-	lowestLatency  = 1
-	highestLatency = int64(time.Minute / time.Microsecond)
-	latencyDigits  = 3
-	recorderShards = 8 // enough that workers rarely meet at a lock
-)
-
-// recorder counts operations, their latencies and their errors while its window is
-// open. All methods may be called concurrently.
-type recorder struct {
-	open   atomic.Bool
-	shards [recorderShards]shard
-}
-
-type shard struct {
-	mu     sync.Mutex
-	hist   *hdrhistogram.Histogram
-	errors map[string]int64
-}
-
-func newRecorder() *recorder {
-	r := &recorder{}
-	for i := range r.shards {
-		r.shards[i].hist = hdrhistogram.New(lowestLatency, highestLatency, latencyDigits)
-		r.shards[i].errors = make(map[string]int64)
-	}
-	return r
-}
-
-// done records an operation of a worker that succeeded.
-func (r *recorder) done(worker int, took time.Duration) {
-	if !r.open.Load() {
-		return
-	}
-	s := &r.shards[worker%recorderShards]
-	s.mu.Lock()
-	_ = s.hist.RecordValue(min(max(took.Microseconds(), lowestLatency), highestLatency))
-	s.mu.Unlock()
-}
-
-// fail records an error. Errors count at any time, also during warm-up: a run that had
-// one is not a good run.
-func (r *recorder) fail(worker int, kind string) {
-	s := &r.shards[worker%recorderShards]
-	s.mu.Lock()
-	s.errors[kind]++
-	s.mu.Unlock()
-}
-
-// count returns the operations recorded so far.
-func (r *recorder) count() (done, failed int64) {
-	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		done += s.hist.TotalCount()
-		for _, n := range s.errors {
-			failed += n
-		}
-		s.mu.Unlock()
-	}
-	return done, failed
-}
-
-// totals merges what was recorded. Nothing may be recorded afterwards.
-func (r *recorder) totals() (*hdrhistogram.Histogram, map[string]int64) {
-	all := hdrhistogram.New(lowestLatency, highestLatency, latencyDigits)
-	errors := make(map[string]int64)
-	for i := range r.shards {
-		s := &r.shards[i]
-		s.mu.Lock()
-		all.Merge(s.hist)
-		for kind, n := range s.errors {
-			errors[kind] += n
-		}
-		s.mu.Unlock()
-	}
-	return all, errors
 }

@@ -46,3 +46,16 @@ func parseStat(line string) (usage, error) {
 	}
 	return usage{cpu: time.Duration(user+system) * clockTick, rss: pages * int64(os.Getpagesize())}, nil
 }
+
+func readMachineCPU() machineCPU {
+	text, _ := os.ReadFile("/proc/stat")
+	return parseMachineCPU(string(text))
+}
+
+func parseMachineCPU(stat string) machineCPU {
+	var user, nice, system, idle, iowait, irq, softirq, stolen int64
+	if _, err := fmt.Sscanf(stat, "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &iowait, &irq, &softirq, &stolen); err != nil {
+		return machineCPU{}
+	}
+	return machineCPU{all: user + nice + system + idle + iowait + irq + softirq + stolen, idle: idle + iowait, stolen: stolen}
+}

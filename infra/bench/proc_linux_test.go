@@ -32,3 +32,10 @@ func TestMeterWithoutAProcessSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestIdleAndStolenTimeAreShares(t *testing.T) {
+	before, after := parseMachineCPU("cpu  1 1 1 1 1 1 1 1 0 0\ncpu0 1"), parseMachineCPU("cpu  41 1 21 21 11 1 1 11 0 0\ncpu0 1")
+	if idle, stolen := after.since(before); idle != 30 || stolen != 10 {
+		t.Fatalf("%v%% idle, %v%% stolen", idle, stolen)
+	}
+}

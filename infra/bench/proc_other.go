@@ -11,3 +11,5 @@ import (
 func processUsage(int) (usage, error) {
 	return usage{}, fmt.Errorf("processes are read from /proc, which %s does not have", runtime.GOOS)
 }
+
+func readMachineCPU() machineCPU { return machineCPU{} }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"math"
+	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -24,6 +25,18 @@ type Result struct {
 	Figures    []Figure         `json:"figures"`
 	Errors     map[string]int64 `json:"errors"` // by kind; empty when all went well
 	Notes      []string         `json:"notes,omitempty"`
+	// Timelines has the latencies of each second, by the first word of their figures, such as "latency".
+	Timelines map[string][]Interval `json:"timelines,omitempty"`
+}
+
+// Interval describes the operations that ended in one second. Latencies are in milliseconds.
+type Interval struct {
+	End    time.Time `json:"end"`
+	Count  int64     `json:"count"`
+	P50    float64   `json:"p50"`
+	P99    float64   `json:"p99"`
+	Max    float64   `json:"max"`
+	Stolen float64   `json:"stolen"` // percent of the machine's CPU time
 }
 
 // Parameter is one setting of a workload.
@@ -47,6 +60,7 @@ const (
 	unitMicroOp = "us/op"
 	unitBytes   = "B"
 	unitCount   = ""
+	unitPercent = "%"
 	unitMiBRate = "MiB/s"
 )
 
@@ -74,9 +88,10 @@ func (r *Result) add(name string, value float64, unit string) {
 
 func (r *Result) note(sentence string) { r.Notes = append(r.Notes, sentence) }
 
+const perMilli = 1000 // microseconds
+
 // addLatencies adds the quantiles of a histogram of microseconds.
 func (r *Result) addLatencies(prefix string, h *hdrhistogram.Histogram) {
-	const perMilli = 1000
 	for _, q := range []struct {
 		name string
 		at   float64
@@ -84,6 +99,20 @@ func (r *Result) addLatencies(prefix string, h *hdrhistogram.Histogram) {
 		r.add(prefix+q.name, float64(h.ValueAtQuantile(q.at))/perMilli, unitMillis)
 	}
 	r.add(prefix+"max", float64(h.Max())/perMilli, unitMillis)
+}
+
+// addRecorded moves a recorder's latencies, timeline and errors to the result, and returns the number of operations.
+func (r *Result) addRecorded(name string, rec *recorder) int64 {
+	hist, errors := rec.merge(true)
+	r.addLatencies(name+" ", hist)
+	for kind, n := range errors {
+		r.Errors[kind] += n
+	}
+	if r.Timelines == nil {
+		r.Timelines = map[string][]Interval{}
+	}
+	r.Timelines[name], rec.timeline = rec.timeline, nil
+	return hist.TotalCount()
 }
 
 // newResult begins the result of a workload on a target.
@@ -112,6 +141,16 @@ func (r Report) WriteJSON(w io.Writer) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
 	return enc.Encode(r)
+}
+
+// ReadReport reads a file that WriteJSON wrote.
+func ReadReport(file string) (report Report, err error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return report, err
+	}
+	err = json.Unmarshal(text, &report)
+	return report, err
 }
 
 // WriteTable writes the report for people.

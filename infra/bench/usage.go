@@ -12,18 +12,28 @@ type usage struct {
 	rss int64         // resident memory in bytes
 }
 
+// machineCPU is the time of all cores since the machine started, in clock ticks. It is zero where it is unknown.
+type machineCPU struct{ all, idle, stolen int64 }
+
+// since returns the percentages of the time since before in which the cores were idle, and taken by the hypervisor.
+func (m machineCPU) since(before machineCPU) (idle, stolen float64) {
+	all := float64(max(m.all-before.all, 1))
+	return 100 * float64(m.idle-before.idle) / all, 100 * float64(m.stolen-before.stolen) / all
+}
+
 // meter reads the usage of the server and of this process at two moments.
 type meter struct {
 	target    Target
 	server    []usage // of each process
 	serverErr error
 	own       time.Duration
+	machine   machineCPU
 	started   time.Time
 }
 
 // startMeter takes the first reading.
 func startMeter(t Target) meter {
-	m := meter{target: t, started: time.Now(), own: ownCPU()}
+	m := meter{target: t, started: time.Now(), own: ownCPU(), machine: readMachineCPU()}
 	m.server, m.serverErr = serverUsage(t)
 	return m
 }
@@ -54,6 +64,7 @@ type spent struct {
 	elapsed   time.Duration
 	server    time.Duration // of all processes
 	own       time.Duration
+	machine   [2]machineCPU // at both readings
 	rssBefore int64
 	rssAfter  int64
 	processes []usage // each one's CPU between the readings, and its memory at the end
@@ -63,6 +74,7 @@ type spent struct {
 // read takes the second reading.
 func (m meter) read() spent {
 	s := spent{elapsed: time.Since(m.started), own: ownCPU() - m.own, err: m.serverErr}
+	s.machine = [2]machineCPU{m.machine, readMachineCPU()}
 	if s.err != nil {
 		return s
 	}
@@ -79,6 +91,9 @@ func (m meter) read() spent {
 	return s
 }
 
+// StolenCPU names the share of the generator's machine that the hypervisor took. A tenth can triple p99.
+const StolenCPU = "stolen CPU"
+
 // addUsage adds CPU per operation of both sides, and the server's memory.
 func (r *Result) addUsage(s spent, operations int64) {
 	perOp := func(d time.Duration) float64 { return float64(d.Nanoseconds()) / 1000 / float64(max(operations, 1)) }
@@ -88,6 +103,11 @@ func (r *Result) addUsage(s spent, operations int64) {
 	r.addServer(s)
 	r.add("generator CPU", perOp(s.own), unitMicroOp)
 	r.add("generator cores", s.own.Seconds()/s.elapsed.Seconds(), unitCount)
+	if s.machine[1].all > 0 {
+		idle, stolen := s.machine[1].since(s.machine[0])
+		r.add("idle CPU", idle, unitPercent)
+		r.add(StolenCPU, stolen, unitPercent)
+	}
 }
 
 // addServer adds what a server used in all, or why that is not known.
