@@ -28,7 +28,7 @@ func Comparison() []Goal {
 	appends := func(what, run, against string, least float64) Goal {
 		return Goal{What: what, Of: of(run, "throughput"), Against: against, AtLeast: true, Bound: least}
 	}
-	return []Goal{
+	return append([]Goal{
 		appends("one node / Electric, 500 writers", "electric-500", "electric", 1.4),
 		appends("one node / Electric, 50 writers", "electric-50", "electric", 1.3),
 		appends("one node / Electric, 1 writer", "electric-1", "electric", 1),
@@ -42,7 +42,6 @@ func Comparison() []Goal {
 		appends("256 groups / default, 50 writers", "groups-50", "default", 0.75),
 		appends("tokens, producer headers and JSON / plain, 500 writers", "production-500", "plain", 0.85),
 		appends("tokens, producer headers and JSON / plain, 50 writers", "production-50", "plain", 0.85),
-		{What: "three nodes / JetStream with syncs, p99 at 3,000 appends/s", Of: of("steady", "latency p99"), Against: "synced", Bound: 0.7},
 		{What: "1,024 idle groups, cores of all nodes", Of: of("idle-1024", "server cores"), Bound: 0.1},
 		{What: "1,024 idle groups, memory of the largest node", Of: of("idle-1024", "largest RSS"), Bound: 300e6},
 		{What: "1,024 groups, time until all have leaders", Of: Measure{"ready-1024", "cluster", "ready after"}, Bound: 15},
@@ -55,7 +54,40 @@ func Comparison() []Goal {
 		{What: "failover, slowest read of history", Of: of("failover", "history read max"), Bound: 1000},
 		{What: "failover with 1,024 groups, median", Of: of("failover-1024", "outage p50")},
 		{What: "failover with 1,024 groups, maximum", Of: of("failover-1024", "outage max")},
+	}, soaks()...)
+}
+
+// soaks returns the goals of loads that last while the servers do their background work.
+func soaks() []Goal {
+	ratio := func(what, run, figure, against string, most float64) Goal {
+		return Goal{What: what, Of: Measure{run, "ursula", figure}, Against: against, Bound: most}
 	}
+	list := []Goal{
+		ratio("three nodes / their first seconds, p99", "soak", "latency p99", "first", 2),
+		ratio("three nodes / their first seconds, p99.9", "soak", "latency p99.9", "first", 4),
+		ratio("three nodes / their first seconds, CPU per append", "soak", "server CPU", "first", 0),
+		ratio("three nodes, hastened / their first seconds, p99", "soak-three", "latency p99", "first", 0),
+		ratio("three nodes, hastened / their first seconds, p99.9", "soak-three", "latency p99.9", "first", 0),
+		ratio("one node, hastened / its first seconds, p99", "soak-one", "latency p99", "first", 0),
+		ratio("one node, hastened / its first seconds, p99.9", "soak-one", "latency p99.9", "first", 0),
+		ratio("three nodes / JetStream with syncs, p99", "soak-jetstream", "latency p99", "synced", 0.25),
+		ratio("one node / Electric, p99", "soak-electric", "latency p99", "electric", 0.5),
+		ratio("one node / Electric, p99.9", "soak-electric", "latency p99.9", "electric", 0.5),
+		ratio("64 readers of cold history / none, p99 of appends", "soak-replay", "latency p99", "first", 2),
+		ratio("as deployed / the first seconds, p99 of appends", "soak-deployed", "latency p99", "first", 0),
+		ratio("as deployed / the first seconds, p99.9 of appends", "soak-deployed", "latency p99.9", "first", 4),
+		ratio("as deployed / the first seconds, p99 of deliveries", "soak-deployed", "delivery p99", "first", 0),
+		ratio("as deployed / the first seconds, p99.9 of deliveries", "soak-deployed", "delivery p99.9", "first", 4),
+	}
+	for _, size := range []string{"256B", "16KiB"} {
+		of := func(figure string) Measure { return Measure{"soak-" + size, "ursula", figure} }
+		what := "60% of the peak rate with " + size + ", "
+		list = append(list,
+			Goal{What: what + "appends accepted, with no refusal", Of: of("accepted"), AtLeast: true, Bound: 99},
+			// A backlog that grows evenly from the start has 1.5.
+			Goal{What: what + "largest backlog growth, last third / middle third", Of: of("backlog growth"), Bound: 1.25})
+	}
+	return list
 }
 
 // Cluster returns the goals of three nodes on one machine of two cores.
@@ -105,7 +137,7 @@ func Growth() []Goal {
 	return []Goal{
 		{What: "500 streams, CPU of an append, all nodes", Of: cpu("append-500", "many"), Factor: 1.2, Beside: cpu("append-500", "few")},
 		{What: "500 streams for each three nodes, the same", Of: cpu("alike", "many"), Factor: 1.2, Beside: cpu("alike", "few")},
-		{What: "500 streams, 1000 appends a second, p99 while a node joins", Of: Measure{"joining", "many", "latency p99"},
-			Factor: 1.5, Beside: Measure{"calm", "many", "latency p99"}},
+		{What: "500 streams, 1000 appends a second, p99 while a node joins / before", Of: Measure{"joining", "many", "latency p99"},
+			Against: "before", Bound: 2},
 	}
 }

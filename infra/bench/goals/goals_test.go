@@ -110,3 +110,22 @@ func TestGoalsCanBeTold(t *testing.T) {
 		seen[g.What] = true
 	}
 }
+
+func TestOnlyGoalsOfRunsAreSelected(t *testing.T) {
+	selected := goals.Runs{"soak-electric": {{}}}.Select(goals.Comparison())
+	if len(selected) != 2 || selected[0].Against != "electric" {
+		t.Fatalf("%+v", selected)
+	}
+}
+
+func TestStolenTimeOfBothSidesIsShown(t *testing.T) {
+	result := func(target string, stolen float64) bench.Result {
+		return bench.Result{Target: target, Figures: []bench.Figure{{Name: "p50", Value: 1}, {Name: bench.StolenCPU, Value: stolen}}}
+	}
+	goal := goals.Goal{Of: goals.Measure{Run: "load", Target: "it", Figure: "p50"}, Against: "peer"}
+	verdicts := goals.Judge([]goals.Goal{goal}, goals.Runs{"load": {result("peer", 10), result("it", 2)}})
+	var out bytes.Buffer
+	if err := goals.WriteTable(&out, verdicts); err != nil || !strings.Contains(out.String(), "| 2.0% / 10.0% |") {
+		t.Fatalf("%v, printed\n%s", err, &out)
+	}
+}

@@ -1,11 +1,10 @@
 package goals
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ursula/infra/bench"
@@ -18,6 +17,7 @@ type Verdict struct {
 	Measured bench.Figure
 	Medians  [2]bench.Figure // of both targets, if Measured is a ratio
 	Missing  string          // why there is no measured figure or no limit, "" if there are
+	Stolen   []string        // shares of CPU time that the hypervisor took, for each target that has one
 	Errors   int64           // of the run; then its figures do not count
 }
 
@@ -37,6 +37,11 @@ func Judge(goals []Goal, runs Runs) []Verdict {
 	verdicts := make([]Verdict, len(goals))
 	for i, g := range goals {
 		verdicts[i] = judge(g, runs)
+		for _, m := range []Measure{g.Of, {Run: g.Of.Run, Target: g.Against}, g.Beside} {
+			if stolen, _, err := runs.find(Measure{m.Run, m.Target, bench.StolenCPU}); err == nil {
+				verdicts[i].Stolen = append(verdicts[i].Stolen, fmt.Sprintf("%.1f%%", stolen.Value))
+			}
+		}
 	}
 	return verdicts
 }
@@ -83,9 +88,9 @@ func (v Verdict) asRatio(runs Runs) Verdict {
 // WriteTable writes verdicts as a table of Markdown.
 func WriteTable(w io.Writer, verdicts []Verdict) error {
 	var b strings.Builder
-	b.WriteString("| what | goal | measured | reached |\n|---|---|---|---|\n")
+	b.WriteString("| what | goal | measured | reached | stolen CPU |\n|---|---|---|---|---|\n")
 	for _, v := range verdicts {
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", v.What, v.goal(), v.measured(), v.word())
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", v.What, v.goal(), v.measured(), v.word(), strings.Join(v.Stolen, " / "))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -137,6 +142,11 @@ func (v Verdict) word() string {
 // Runs holds the results of each run, one for each target and round.
 type Runs map[string][]bench.Result
 
+// Select returns the goals that need one of the runs.
+func (r Runs) Select(goals []Goal) []Goal {
+	return slices.DeleteFunc(slices.Clone(goals), func(g Goal) bool { return r[g.Of.Run] == nil && r[g.Beside.Run] == nil })
+}
+
 // Load reads all reports in a directory.
 func Load(dir string) (Runs, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
@@ -145,7 +155,7 @@ func Load(dir string) (Runs, error) {
 	}
 	runs := make(Runs)
 	for _, file := range files {
-		report, err := read(file)
+		report, err := bench.ReadReport(file)
 		if err != nil {
 			return nil, fmt.Errorf("report %s: %w", file, err)
 		}
@@ -153,15 +163,6 @@ func Load(dir string) (Runs, error) {
 		runs[run] = append(runs[run], report.Results...)
 	}
 	return runs, nil
-}
-
-func read(file string) (report bench.Report, err error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return report, err
-	}
-	err = json.Unmarshal(text, &report)
-	return report, err
 }
 
 // find returns the median of a figure, and how many errors its run had.
