@@ -237,8 +237,13 @@ fuzz: ## run each fuzz target for FUZZ: a number of inputs (1000x) or a time (1m
 BENCH := integration/bench/run.sh
 ELECTRIC := $(if $(shell command -v cargo),$(RUST_PEER))
 
+# needed prints its second argument if PARTS has a part that matches the first.
+needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
+
 .PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
-bench: build bin/nats-server s3-server $(ELECTRIC) $(if $(filter reference,$(PARTS)),$(PEER_DIR)/node_modules/.package-lock.json) ## compare with other servers and the goals, or run only PARTS (integration/README.md)
+bench: build bin/soak s3-server $(call needed,default goals one-group %jetstream,bin/nats-server) \
+    $(call needed,default goals %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json)
+bench: ## compare with other servers and the goals, or run only PARTS (integration/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
 	@$(BENCH) $(or $(PARTS),jetstream cluster failover idle-groups)
@@ -254,6 +259,10 @@ bench-edge: build s3-server $(ELECTRIC) ## measure edges beside nodes, Electric'
 	@$(BENCH) $(or $(PARTS:%=edge-%),edge)
 bench-turns: build ## compare this build with OLD, the path of another one, in turns of a second
 	@OLD=$(or $(OLD),$(error OLD is the path of the other build)) $(BENCH) turns
+
+.PHONY: bin/soak
+bin/soak:
+	CGO_ENABLED=0 go build -trimpath -o $@ ./infra/bench/soak
 
 bin/nats-server: go.mod
 	go build -o $@ github.com/nats-io/nats-server/v2

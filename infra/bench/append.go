@@ -51,23 +51,31 @@ func connections(wanted, streams int) int {
 }
 
 // Run implements Workload.
-func (a Append) Run(ctx context.Context, t Target, opts Options) (Result, error) {
+func (a Append) Run(ctx context.Context, t Target, opts Options) (r Result, err error) {
+	err = a.withStreams(ctx, t, runName(), func(load *loop, work [][]*call) (err error) {
+		r, err = runLoop(ctx, a, t, opts, load, work)
+		return err
+	})
+	return r, err
+}
+
+// withStreams creates the streams of a run, calls use with a load that has not started, and deletes them.
+func (a Append) withStreams(ctx context.Context, t Target, run string, use func(*loop, [][]*call) error) error {
 	if a.Rate < 0 || a.Rate > 0 && a.Pause > 0 {
-		return Result{}, errors.New("--rate cannot be negative, or combined with --pause")
+		return errors.New("--rate cannot be negative, or combined with --pause")
 	}
 	bodies, err := newPayloads(a.contentType(), a.Payload)
 	if err != nil {
-		return Result{}, err
+		return err
 	}
 	if t.nodes[0].nats {
-		return a.publish(ctx, t, opts, bodies)
+		return a.withJetStreams(ctx, t, run, bodies, use)
 	}
-	run := runName()
 	if err := createStreams(ctx, t, run, a.Streams, a.contentType(), nil); err != nil {
-		return Result{}, fmt.Errorf("create %d streams on %s: %w", a.Streams, t.Name, err)
+		return fmt.Errorf("create %d streams on %s: %w", a.Streams, t.Name, err)
 	}
 	defer deleteStreams(ctx, t, run, a.Streams)
-	return runLoop(ctx, a, t, opts, &loop{send: (*conn).exchange, pause: a.Pause, rate: a.Rate}, a.work(t, run, bodies))
+	return use(&loop{send: (*conn).exchange, pause: a.Pause, rate: a.Rate}, a.work(t, run, bodies))
 }
 
 // work builds the appends that each connection makes.

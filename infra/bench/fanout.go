@@ -155,8 +155,9 @@ func subscribe(c *conn, path string) (*subscriber, error) {
 	return s, nil
 }
 
-func (s *subscriber) open(path string) error {
-	if _, err := s.conn.net.Write(request("GET", s.conn.host, path+"?live=sse&offset=now", nil)); err != nil {
+// request begins an SSE response at an offset.
+func (s *subscriber) request(path, offset string) error {
+	if _, err := s.conn.net.Write(request("GET", s.conn.host, path+"?live=sse&offset="+offset, nil)); err != nil {
 		return err
 	}
 	h, err := s.conn.receive()
@@ -167,6 +168,13 @@ func (s *subscriber) open(path string) error {
 		return fmt.Errorf("status %d", h.status)
 	}
 	s.lines = bufio.NewReaderSize(s.conn.body(h), readBuffer)
+	return nil
+}
+
+func (s *subscriber) open(path string) error {
+	if err := s.request(path, "now"); err != nil {
+		return err
+	}
 	for {
 		line, err := s.line()
 		if err != nil {

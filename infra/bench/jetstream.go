@@ -23,17 +23,17 @@ const (
 
 var errOnlyAppend = errors.New("a nats:// target supports only the workload append, without --producer and --connections")
 
-// publish is Run on JetStream. Each writer has its own subject, and one connection to the nodes in turn.
-func (a Append) publish(ctx context.Context, t Target, opts Options, bodies *payloads) (Result, error) {
+// withJetStreams is withStreams on JetStream. Each writer has its own subject, and one connection to the nodes in turn.
+func (a Append) withJetStreams(ctx context.Context, t Target, run string, bodies *payloads, use func(*loop, [][]*call) error) error {
 	if a.Producer || a.Connections != 0 {
-		return Result{}, errOnlyAppend
+		return errOnlyAppend
 	}
-	run, jetStreams := runName(), cmp.Or(t.nodes[0].jetStreams, defaultJetStreams)
+	jetStreams := cmp.Or(t.nodes[0].jetStreams, defaultJetStreams)
 	stream := func(i int) string { return fmt.Sprintf("bench-%s-%d", run, i%jetStreams) }
 	for i := range jetStreams {
 		config := fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"storage":"file","num_replicas":%d}`, stream(i), min(3, len(t.nodes)))
 		if err := manageJetStream(ctx, t, "STREAM.CREATE."+stream(i), config); err != nil {
-			return Result{}, fmt.Errorf("create a stream on %s: %w", t.Name, err)
+			return fmt.Errorf("create a stream on %s: %w", t.Name, err)
 		}
 		defer func() { _ = manageJetStream(ctx, t, "STREAM.DELETE."+stream(i), "") }() // a leftover is in no other run's way
 	}
@@ -47,7 +47,7 @@ func (a Append) publish(ctx context.Context, t Target, opts Options, bodies *pay
 		c, err := dialNATS(ctx, t.nodes[writer%len(t.nodes)], inbox(writer))
 		return link{c}, err
 	}}
-	return runLoop(ctx, a, t, opts, load, work)
+	return use(load, work)
 }
 
 // manageJetStream makes a request of JetStream's API, and repeats it while the cluster has no leader.

@@ -57,6 +57,29 @@ func ParseTarget(name string, roots []string, pids ...int) (Target, error) {
 	return t, nil
 }
 
+// ParseTargetSpec reads the value of the flag --target: name=url[,url...][,pid=PID...].
+func ParseTargetSpec(spec string) (Target, error) {
+	name, rest, found := strings.Cut(spec, "=")
+	if !found || name == "" {
+		return Target{}, fmt.Errorf("--target is name=url[,url...][,pid=PID...], not %q", spec)
+	}
+	var urls []string
+	var pids []int
+	for part := range strings.SplitSeq(rest, ",") {
+		text, isPID := strings.CutPrefix(part, "pid=")
+		if !isPID {
+			urls = append(urls, part)
+			continue
+		}
+		pid, err := strconv.Atoi(text)
+		if err != nil {
+			return Target{}, fmt.Errorf("--target %s: pid: %w", name, err)
+		}
+		pids = append(pids, pid)
+	}
+	return ParseTarget(name, urls, pids...)
+}
+
 func parseRoot(root string) (to host, path string, err error) {
 	u, err := url.Parse(root)
 	if err != nil {

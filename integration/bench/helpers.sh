@@ -3,8 +3,9 @@
 # The directory $work has its data in N, and N.log, N.pid, and N.sh, which starts it. Reports go to $results.
 shopt -s nullglob inherit_errexit
 export AWS_ACCESS_KEY_ID=bench AWS_SECRET_ACCESS_KEY=bench-secret AWS_REGION=us-east-1 AWS_EC2_METADATA_DISABLED=true
-work='' results=''
-binary=${BENCH_BINARY:-$PWD/bin/ursula}
+work='' tmpfs='' results=''
+generator=$PWD/bin/ursula
+binary=${BENCH_BINARY:-$generator} # of the servers
 rounds=7 warmup=300ms duration=1s # parts change these, and the environment overrides both
 
 die() { echo "$*" >&2 && exit 1; }
@@ -17,7 +18,8 @@ port() { echo $((${BENCH_PORT:-26400} + 10 * $1 + ${2:-0})); }
 address() { echo "127.0.0.1:$(port "$@")"; }
 url() { echo "http://$(address "$1")/v1/stream"; }
 admin() { echo "http://$(address "$1" 1)"; }
-peer() { echo "$1=$(address "$1" 2)"; }
+cluster_address() { address "$1" "${cluster_port:-2}"; } # a part may put a relay in front of port 2
+peer() { echo "$1=$(cluster_address "$1")"; }
 pid() { cat "$work/$1.pid"; }
 process() { echo "pid=$(pid "$1")"; }
 megabytes() { awk -v field="$2:" '$1 == field { print int($2 / 1000) }' "/proc/$(pid "$1")/status"; }
@@ -71,7 +73,7 @@ restart() {
 reset() {
     local file
     for file in "${work:?}"/*.pid; do stop "$(basename "$file" .pid)"; done
-    rm -rf "${work:?}"/*
+    rm -rf "${work:?}"/* "${tmpfs:?}"/*
 }
 
 # The following functions take a server's number, or a cluster's numbers as one word, and then flags.
@@ -80,15 +82,15 @@ ursula() { launch "$1" "$binary" "${@:2}" --listen "$(address "$1")" --admin-lis
 serve() { ursula "$1" serve --data "$work/$1" "${@:2}" ${BENCH_FLAGS:-}; }
 member() { serve "$@" --node-id "$1" --cluster-listen "$(address "$1" 2)"; }
 standalone() { serve "$@" && ready "$1"; }
-edge() { ursula "$1" edge --nodes "$(address 1 2),$(address 2 2),$(address 3 2)" "${@:2}" && ready "$1"; }
+edge() { ursula "$1" edge --nodes "$(joined cluster_address 1 2 3)" "${@:2}" && ready "$1"; }
 
 cluster() {
     local id ids
     read -ra ids <<<"$1"
     for id in "${ids[@]}"; do member "$id" --peers "$(joined peer "${ids[@]}")" "${@:2}"; done
-    "$binary" bench ready --admin "$(joined admin "${ids[@]}")" --limit 120s --json "$work/ready.json" >/dev/null ||
+    "$generator" bench ready --admin "$(joined admin "${ids[@]}")" --limit 120s --json "$work/ready.json" >/dev/null ||
         die "$(tail -n 3 "$work"/*.log)"
-    "$binary" bench ready --admin "$(joined admin "${ids[@]}")" --limit 120s --balanced >/dev/null
+    "$generator" bench ready --admin "$(joined admin "${ids[@]}")" --limit 120s --balanced >/dev/null
 }
 
 # electric N starts Electric's Rust server, and adds it to $peers.
@@ -117,11 +119,14 @@ END
 }
 
 # with_s3 PREFIX COMMAND... adds the flags for an object store to the command. The store is versitygw, as server 0.
+# With $remote_s3 set, it competes as little as a remote one would: its files are in memory, and it gets only idle CPU time.
 with_s3() {
     if [[ ! -e $work/0.pid ]]; then
-        mkdir -p "$work/0/bench"
-        launch 0 "$(go -C integration/s3server/versitygw tool -n versitygw)" --port "$(address 0)" --quiet \
-            --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY" posix "$work/0"
+        local root=$work/0 priority=()
+        if [[ ${remote_s3:-} ]]; then root=$tmpfs/0 priority=(chrt --idle 0); fi
+        mkdir -p "$root/bench"
+        launch 0 "${priority[@]}" "$(go -C integration/s3server/versitygw tool -n versitygw)" --port "$(address 0)" --quiet \
+            --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY" posix "$root"
         await 0 curl -s "$(address 0)"
     fi
     "${@:2}" --cold "s3://bench/$1" --s3-endpoint "http://$(address 0)" --s3-path-style
@@ -129,7 +134,7 @@ with_s3() {
 
 # measure REPORT ARGUMENTS... runs `ursula bench`. After a failure the part continues, and counts as failed.
 measure() {
-    "$binary" bench "${@:2}" --fsync yes --json "$results/$1.json" >"$results/$1.txt" 2>"$results/$1.log" && return
+    "$generator" bench "${@:2}" --fsync yes --json "$results/$1.json" >"$results/$1.txt" 2>"$results/$1.log" && return
     echo "$1 failed, see $results/$1.txt: $(tail -n 1 "$results/$1.log")" | tee "$work/.failed"
 }
 

@@ -2,6 +2,7 @@
 # Each function part_NAME is one benchmark. It runs in a subshell, and its servers are stopped afterwards.
 # infra/bench/goals finds the results by the names of their reports and targets.
 source integration/bench/helpers.sh
+source integration/bench/soak.sh
 
 realistic=(--producer --content-type application/json)
 
@@ -50,12 +51,6 @@ part_production() {
     done
 }
 
-part_steady() {
-    jetstream synced always 3 4 5 6
-    cluster '1 2 3'
-    warmup=500ms duration=3s compare steady "$(target ursula 1 2 3)" "${peers[@]}" append --streams 500 --rate 3000
-}
-
 part_idle_groups() {
     cluster '1 2 3' --groups 1024
     cp "$work/ready.json" "$results/ready-1024.json"
@@ -73,25 +68,6 @@ part_failover() {
     warmup=2s failover failover 20
     reset
     warmup=15s failover failover-1024 7 --groups 1024 # groups without a writer become idle meanwhile
-}
-
-# Appends of 1 KiB fill enough memory and journal segments for the default settings to flush, snapshot and compact.
-part_soak() {
-    with_s3 soak cluster '1 2 3'
-    warmup=10s BENCH_DURATION=${BENCH_SOAK:-10m} once soak "$(target ursula 1 2 3)" \
-        append --streams 500 --rate 3000 --payload 1KiB "${realistic[@]}" &
-    # No metric counts Raft snapshots, but each has a new file name.
-    declare -A snapshots=()
-    while kill -0 $! 2>/dev/null; do
-        for file in "$work"/[123]/groups/*/*.snap; do snapshots[$file]=1; done
-        sleep 1
-    done
-    medians soak
-    flushes=$(metric flush_objects_total 1 2 3) compactions=$(metric compaction_objects_total 1 2 3)
-    row "objects written by flushes" "$flushes"
-    row "Raft snapshots of all replicas" "${#snapshots[@]}"
-    row "objects written by compaction" "$compactions"
-    ((flushes && ${#snapshots[@]} && compactions)) || die "the run was too short for all three to happen"
 }
 
 part_profile() {
@@ -221,12 +197,11 @@ part_growth() {
     row "journal bytes per node and append, 3 nodes" "$(journal_bytes 1 2 3)"
     row "the same, $count nodes" "$(journal_bytes "${ids[@]}")" $(($(journal_bytes 1 2 3) * 3 * 11 / 10 / count))
     for id in 1 2 3; do stop "$id"; done
-    warmup=1s duration=12s load=("$many" append --streams 500 --producer --pause 500ms)
-    once calm.before "${load[@]}"
+    warmup=1s duration=12s load=(append --streams 500 --producer --pause 500ms)
+    once joining.before "$(target before "${ids[@]}")" "${load[@]}"
     with_s3 many add_node $((4 + count)) --groups "$groups" &
-    once joining "${load[@]}"
+    once joining "$many" "${load[@]}"
     wait $!
-    once calm.after "${load[@]}"
 }
 
 part_idle_streams() {
@@ -264,7 +239,7 @@ part_cold_requests() {
 # Five minutes stand for an hour, with checkpoints twelve times as often as by default.
 part_cold_hourly() {
     with_s3 cold standalone 1 --groups 16 --cold-interval 25s
-    launch load "$binary" bench append --url "$(url 1)" --streams 1000000 --connections 100 --payload 100 --warmup 0s --duration 300s
+    launch load "$generator" bench append --url "$(url 1)" --streams 1000000 --connections 100 --payload 100 --warmup 0s --duration 300s
     while (($(metric streams 1) < 1000000)); do
         alive load || die "$(tail -n 1 "$work/load.log")"
         sleep 1

@@ -3,6 +3,7 @@
 # integration/README.md lists the parts and the settings.
 set -euo pipefail
 if [[ ${OLD:-} ]]; then OLD=$(realpath "$OLD"); fi
+if [[ ${BENCH_BINARY:-} ]]; then BENCH_BINARY=$(realpath "$BENCH_BINARY"); fi
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source integration/bench/parts.sh
 
@@ -12,8 +13,8 @@ add() {
     local name
     for name; do
         case $name in
-        default) add goals one-group failover sick sizing profile mutex soak ;;
-        goals) add electric jetstream groups production steady idle-groups ;;
+        default) add goals one-group failover sick sizing profile mutex soak soak-{jetstream,electric} ;;
+        goals) add electric jetstream groups production idle-groups ;;
         cold) add cold-{requests,hourly,cpu,catchup,streams,large} ;;
         edge) add edge-{fanout,polls,append,catchup,lambda} ;;
         *)
@@ -34,7 +35,8 @@ clean_up() {
     rm -f "$work/.failed"
 }
 work=$(mktemp -d -p "${BENCH_DIR:-/var/tmp}" ursula-bench.XXXXXX)
-trap 'clean_up; rmdir "$work"' EXIT
+tmpfs=$(mktemp -d -p /dev/shm ursula-bench.XXXXXX)
+trap 'clean_up; rmdir "$work" "$tmpfs"' EXIT
 trap 'exit 130' HUP INT TERM
 filesystem=$(df --output=fstype "$work" | tail -n 1)
 if [[ $filesystem =~ tmpfs|ramfs ]]; then die "$work is not on a disk: set BENCH_DIR"; fi
@@ -46,12 +48,12 @@ declare -A directories
 failed=()
 for part in "${parts[@]}"; do
     case $part in
-    electric | jetstream | groups | production | steady | idle-groups | one-group | failover) table=comparison ;;
+    electric | jetstream | groups | production | idle-groups | one-group | failover) table=comparison ;;
     edge-*) table=edge ;;
     *) table=$part ;;
     esac
     results=${BENCH_RESULTS:-bench-results}/$table
-    if [[ ! ${directories[$table]:-} ]]; then rm -f "$results"/*.{json,txt,log,pprof}; fi
+    if [[ ! ${directories[$table]:-} ]]; then rm -f "$results"/*.{json,txt,log,pprof,svg}; fi
     mkdir -p "$results"
     directories[$table]=$results
     printf '\n== %s, at %d s\n' "$part" "$SECONDS"
@@ -63,10 +65,14 @@ for part in "${parts[@]}"; do
     clean_up
 done
 
-for table in cluster growth edge comparison; do
-    if [[ ! ${directories[$table]:-} ]]; then continue; fi
+for table in $(printf '%s\n' "${!directories[@]}" | sort); do
+    case $table in
+    cluster) flags=() ;;
+    growth | edge) flags=("--$table") ;;
+    comparison | soak*) flags=(--comparison) ;;
+    *) continue ;;
+    esac
     printf '\n== goals: %s, after %d s\n' "$table" "$SECONDS"
-    flag=${table#cluster} # the default table has no flag
-    "$binary" bench goals ${flag:+"--$flag"} "${directories[$table]}" | tee -a "${directories[$table]}/summary.txt"
+    "$generator" bench goals "${flags[@]}" "${directories[$table]}" | tee -a "${directories[$table]}/summary.txt"
 done
 if ((${#failed[@]} > 0)); then die "failed: ${failed[*]}"; fi

@@ -1,10 +1,6 @@
 package benchcmd
 
 import (
-	"fmt"
-	"strconv"
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/usage"
@@ -86,34 +82,11 @@ func (f *compareFlags) compare(cmd *cobra.Command, w bench.Workload) error {
 func parseTargets(specs []string) ([]bench.Target, error) {
 	targets := make([]bench.Target, 0, len(specs))
 	for _, spec := range specs {
-		t, err := parseTarget(spec)
+		t, err := bench.ParseTargetSpec(spec)
 		if err != nil {
-			return nil, err
+			return nil, usage.Wrap(err)
 		}
 		targets = append(targets, t)
 	}
 	return targets, nil
-}
-
-// parseTarget reads name=url[,url...][,pid=PID...].
-func parseTarget(spec string) (bench.Target, error) {
-	name, rest, found := strings.Cut(spec, "=")
-	if !found || name == "" {
-		return bench.Target{}, usage.Errorf("--target is name=url[,url...][,pid=PID...], not %q", spec)
-	}
-	var urls []string
-	var pids []int
-	for part := range strings.SplitSeq(rest, ",") {
-		text, isPID := strings.CutPrefix(part, "pid=")
-		if !isPID {
-			urls = append(urls, part)
-			continue
-		}
-		pid, err := strconv.Atoi(text)
-		if err != nil {
-			return bench.Target{}, usage.Wrap(fmt.Errorf("--target %s: pid: %w", name, err))
-		}
-		pids = append(pids, pid)
-	}
-	return target(name, urls, pids)
 }
