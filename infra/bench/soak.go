@@ -73,9 +73,10 @@ func (r *soakRun) windows(ctx context.Context, opts Options, load *loop, work []
 			return writeThrough(r.probe, make([]byte, probePayload), int64(i)*probePayload%datasyncFile)
 		})
 	})
-	for s := range r.Followers {
+	for id := range r.Followers {
+		s := id * r.Streams / r.Followers        // streams are written in order, so neighbors would get their messages in a burst
 		worker, turn := s%len(work), s/len(work) // as share deals them
-		f := &follower{target: r.target, path: r.target.streamPath(r.name, s), id: s, rec: r.deliveries,
+		f := &follower{target: r.target, path: r.target.streamPath(r.name, s), id: id, rec: r.deliveries,
 			due: func(i int) time.Time { return load.schedule.due(worker, i*len(work[worker])+turn) }}
 		beside.Go(func() { f.run(ctx) })
 	}

@@ -74,10 +74,12 @@ func soaks() []Goal {
 		ratio("one node / Electric, p99", "soak-electric", "latency p99", "electric", 0.5),
 		ratio("one node / Electric, p99.9", "soak-electric", "latency p99.9", "electric", 0.5),
 		ratio("64 readers of cold history / none, p99 of appends", "soak-replay", "latency p99", "first", 2),
+		{What: "64 readers of cold history, rate achieved", Of: Measure{"soak-replay", "ursula", "replayed"}, AtLeast: true, Bound: 15},
 		ratio("as deployed / the first seconds, p99 of appends", "soak-deployed", "latency p99", "first", 0),
 		ratio("as deployed / the first seconds, p99.9 of appends", "soak-deployed", "latency p99.9", "first", 4),
 		ratio("as deployed / the first seconds, p99 of deliveries", "soak-deployed", "delivery p99", "first", 0),
 		ratio("as deployed / the first seconds, p99.9 of deliveries", "soak-deployed", "delivery p99.9", "first", 4),
+		{What: "as deployed, idle CPU", Of: Measure{"soak-deployed", "ursula", "idle CPU"}, AtLeast: true, Bound: 33},
 	}
 	for _, size := range []string{"256B", "16KiB"} {
 		of := func(figure string) Measure { return Measure{"soak-" + size, "ursula", figure} }

@@ -29,7 +29,7 @@ func main() {
 	case len(args) > 1 && args[0] == "plot":
 		err = plotReports(os.Stdout, args[1:])
 	default:
-		err = errors.New("usage: soak run FLAGS | relay FROM TO ROUND_TRIP | plot REPORT [REPORT]")
+		err = errors.New("usage: soak run FLAGS | plot REPORT... | relay FROM TO ROUND_TRIP")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
