@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # The parts that keep a fixed rate of appends while the servers do their background work. Each round has new servers.
+source integration/bench/helpers.sh
 
 # Flushes begin after about 10 s, checkpoints and compaction after 20 s, and Raft snapshots and the deletion of segments after 40 s.
 early_flushes=(--flush-at 0.125 --evict-at 0.1875)
