@@ -53,7 +53,7 @@ func TestDigestOfMarkedMessages(t *testing.T) {
 			if len(all)%sha256.BlockSize > len(kept) {
 				from, hashed = at, kept
 			}
-			if d := m.Digest("v1/s"); d.From != uint64(from) || d.Sum() != sha256.Sum256(hashed) {
+			if d := digestOf(m, "v1/s"); d.From != uint64(from) || d.Sum() != sha256.Sum256(hashed) {
 				t.Fatalf("%d of %d trimmed: a wrong digest from %d on, want one from %d on", trimmed, count, d.From, from)
 			}
 		}

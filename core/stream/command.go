@@ -21,10 +21,10 @@ type Command struct {
 	// Apply sets it.
 	Term  uint64
 	Index uint64 // log index of the entry; like Term, set by the caller of Apply and not encoded
-	// Hashed holds the digest that the stream will have after this command, if HashAhead has computed it in advance.
-	// Otherwise it is nil. It is not encoded.
-	Hashed *Hashed
-	Name   Name
+	// Deferred, if set, lets Apply skip the hashing of large data. Apply adds the digests that it has not computed to
+	// this list. They keep their data in memory, so the caller must Resolve them soon. It is not encoded.
+	Deferred *[]*Digest
+	Name     Name
 
 	If *Condition // OpAppend, OpDelete and OpAttributes; nil if there is none
 

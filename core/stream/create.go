@@ -43,11 +43,11 @@ func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	own := c
 	if c.Snapshot != nil {
 		m.keepSnapshot(s, c)
-		own = &Command{Data: c.Data[c.Snapshot.Size:]}
+		own = &Command{Data: c.Data[c.Snapshot.Size:], Deferred: c.Deferred}
 	}
 	if c.Fold != nil {
 		m.keepFold(s, c)
-		own = &Command{Data: own.Data[:uint64(len(own.Data))-c.Fold.Size]}
+		own = &Command{Data: own.Data[:uint64(len(own.Data))-c.Fold.Size], Deferred: c.Deferred}
 	}
 	var stored []byte
 	if len(own.Data) > 0 {
@@ -156,8 +156,9 @@ func (s *state) requested() Offset {
 // store appends the command's data to the stream's in-memory buffer, s.hot, and advances the tail. It returns the
 // buffer's copy of the data.
 func (m *Machine) store(s *state, c *Command) []byte {
-	m.extendCountAndDigest(s, c)
-	return m.keepData(s, c.Data, c.Ends)
+	stored := m.keepData(s, c.Data, c.Ends)
+	m.extendCountAndDigest(s, stored, c.Deferred)
+	return stored
 }
 
 func (m *Machine) keepData(s *state, data []byte, ends []uint64) []byte {

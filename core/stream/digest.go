@@ -6,13 +6,27 @@ import (
 	"encoding"
 	"encoding/binary"
 	"hash"
+	"sync"
+	"sync/atomic"
 )
 
 // Digest is the running SHA-256 of a stream's bytes from position From. A JSON stream is hashed as NDJSON: each message
-// followed by a newline. A Digest is immutable; an append replaces it with a new one.
+// followed by a newline. A Digest's value never changes; an append replaces it with a new one.
+//
+// The value may not be computed yet (see Command.Deferred). Whoever needs it then computes it, or waits for the goroutine
+// that does. A Digest is safe for concurrent use.
 type Digest struct {
-	From  uint64            // position of the first byte
-	state [digestBytes]byte // the hash state as crypto/sha256 marshals it, without the leading magic number
+	From    uint64                   // position of the first byte
+	state   [digestBytes]byte        // the hash state as crypto/sha256 marshals it, without the magic number; read it with resolved
+	pending atomic.Pointer[unhashed] // nil once state is computed, which releases the bytes and the earlier digest
+}
+
+// unhashed holds the inputs of a digest that is not computed yet.
+type unhashed struct {
+	once   sync.Once
+	before *Digest
+	stored []byte
+	json   bool
 }
 
 const (
@@ -40,6 +54,29 @@ func (d *Digest) extend(h *hasher, stored []byte, json bool) *Digest {
 	return h.digest(d.From)
 }
 
+// extendLater is like extend, but hashes nothing until the value is needed. The bytes must never change.
+func (d *Digest) extendLater(stored []byte, json bool) *Digest {
+	next := &Digest{From: d.From}
+	next.pending.Store(&unhashed{before: d, stored: stored, json: json})
+	return next
+}
+
+// Resolve computes the digest's value, unless it is known already.
+func (d *Digest) Resolve() {
+	if p := d.pending.Load(); p != nil {
+		p.once.Do(func() {
+			d.state = p.before.extend(newHasher(), p.stored, p.json).state
+			d.pending.Store(nil)
+		})
+	}
+}
+
+// resolved returns the hash state, which the caller must not modify.
+func (d *Digest) resolved() []byte {
+	d.Resolve()
+	return d.state[:]
+}
+
 // initialState is SHA-256's initial hash value (FIPS 180-4, 5.3.3). The running hash stays at this value until the
 // first 64-byte block of input is complete.
 const initialState = "\x6a\x09\xe6\x67\xbb\x67\xae\x85\x3c\x6e\xf3\x72\xa5\x4f\xf5\x3a" +
@@ -63,7 +100,7 @@ func newHasher() *hasher {
 }
 
 func (h *hasher) resume(d *Digest) {
-	h.buf = append(h.buf[:len(sha256Magic)], d.state[:]...)
+	h.buf = append(h.buf[:len(sha256Magic)], d.resolved()...)
 	if err := h.Hash.(encoding.BinaryUnmarshaler).UnmarshalBinary(h.buf); err != nil {
 		panic("stream: state of a digest: " + err.Error()) // unreachable: the state always has the right length
 	}
@@ -90,15 +127,15 @@ func (h *hasher) writeLines(stored []byte) {
 }
 
 // length is the number of bytes that were hashed.
-func (d *Digest) length() uint64 { return binary.BigEndian.Uint64(d.state[digestBytes-8:]) }
+func (d *Digest) length() uint64 { return binary.BigEndian.Uint64(d.resolved()[digestBytes-8:]) }
 
 // append encodes the part of the hash state that is needed to resume hashing.
 func (d *Digest) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(binary.AppendUvarint(dst, d.From), d.length())
 	if d.length() >= sha256.BlockSize {
-		dst = append(dst, d.state[:sha256.Size]...)
+		dst = append(dst, d.resolved()[:sha256.Size]...)
 	}
-	return append(dst, d.state[sha256.Size:][:d.length()%sha256.BlockSize]...)
+	return append(dst, d.resolved()[sha256.Size:][:d.length()%sha256.BlockSize]...)
 }
 
 func (d *Decoder) digest() *Digest {
@@ -119,60 +156,4 @@ func (d *Decoder) fill(dst []byte) {
 		return
 	}
 	d.buf = d.buf[copy(dst, d.buf):]
-}
-
-// hashAheadBytes is the data size from which a command is hashed before Apply is called. Apply blocks all reads of the
-// machine, so hashing a large append there would delay them.
-const hashAheadBytes = 256 << 10
-
-// Hashed holds the digests of a stream before and after an append. HashAhead computes it before the append is applied.
-type Hashed struct{ before, after *Digest }
-
-// HashAhead computes the stream digests that will result from the large commands of a log entry, so that Apply need not
-// hash their data. The result maps a command's index in the entry to its digests. It is nil if no command is large.
-//
-// digestOf must return a stream's current digest, or nil. An earlier command may change that digest before the large
-// command is applied. Apply then ignores the precomputed result, and hashes the data itself.
-func HashAhead(entry []byte, digestOf func(Name) *Digest) (ahead map[int]*Hashed) {
-	if len(entry) < hashAheadBytes {
-		return nil
-	}
-	i := 0
-	_ = EachInBatch(entry, func(c *Command) { // the error is reported when the entry is applied
-		if len(c.Data) >= hashAheadBytes {
-			if before := c.digestBefore(digestOf); before != nil {
-				if ahead == nil {
-					ahead = make(map[int]*Hashed)
-				}
-				ahead[i] = &Hashed{before, before.extend(newHasher(), c.Data, IsJSON(c.ContentType))}
-			}
-		}
-		i++
-	})
-	return ahead
-}
-
-// digestBefore returns the digest that c.Data will extend: the stream's current digest for an append, and an empty
-// digest for a create. It returns nil for other commands, if c.Data begins with a stream snapshot, or if the stream has
-// no digest.
-func (c *Command) digestBefore(digest func(Name) *Digest) *Digest {
-	switch {
-	case c.Snapshot != nil: // Data begins with the snapshot, not with the stream's bytes
-		return nil
-	case c.Op == OpAppend:
-		return digest(c.Name)
-	case c.Op == OpCreate && c.Fork != nil:
-		return newDigest(c.Fork.At)
-	case c.Op == OpCreate:
-		return newDigest(0)
-	}
-	return nil
-}
-
-// Digest returns the digest of a stream, or nil if it has none. It may run concurrently with other read-only methods.
-func (m *Machine) Digest(name Name) *Digest {
-	if s, ok := m.streams.Get(name); ok {
-		return s.digest
-	}
-	return nil
 }

@@ -24,35 +24,41 @@ func TestADigestGoesOnFromItsEncoding(t *testing.T) {
 	}
 }
 
-// What is hashed before a command is applied gives the same digest, and nothing else counts.
-func TestDataIsHashedAhead(t *testing.T) {
-	long := bytes.Repeat([]byte("\"x\",\n"), hashAheadBytes/5+1)
-	add := func(name Name) *Command {
-		return &Command{Op: OpAppend, Name: name, ContentType: "application/json", Data: long}
+func digestOf(m *Machine, name Name) *Digest {
+	s, _ := m.streams.Get(name)
+	return s.digest
+}
+
+func TestOnlyLargeAppendsAndTheirSuccessorsAreDeferred(t *testing.T) {
+	m, large := NewMachine(0), make([]byte, minDeferredBytes)
+	var deferred []*Digest
+	add := func(data []byte) Command {
+		return Command{Op: OpAppend, Name: "work/run/a", ContentType: DefaultContentType, Data: data}
 	}
-	entry := BeginBatch(nil)
-	for _, c := range []*Command{
-		{Op: OpCreate, Name: "v1/a", ContentType: "application/json", Data: long, Expiry: Forever()},
-		{Op: OpCreate, Name: "v1/b", ContentType: "application/json", Expiry: Forever()},
-		add("v1/a"), add("v1/b"), add("v1/b"), add("v1/none"),
-	} {
-		entry = AppendToBatch(entry, c)
-	}
-	plain, ahead := NewMachine(0), NewMachine(0)
-	for range 2 { // the second time, the streams are there
-		hashed, i := HashAhead(entry, ahead.Digest), 0
-		if err := EachInBatch(entry, func(c *Command) {
-			plain.Apply(c, nil)
-			c.Hashed = hashed[i]
-			ahead.Apply(c, nil)
-			i++
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if len(hashed) == 0 || !bytes.Equal(snapshotOf(t, plain), snapshotOf(t, ahead)) {
-			t.Errorf("%d commands were hashed ahead, and the states are not equal", len(hashed))
+	expect := func(c Command, want int) {
+		t.Helper()
+		c.Deferred = &deferred
+		if r, _ := m.Apply(&c, nil); r.Err != nil || len(deferred) != want {
+			t.Fatalf("%d digests are deferred, want %d: %v", len(deferred), want, r.Err)
 		}
 	}
+	expect(Command{Op: OpBucket, Bucket: "work", BucketEpoch: 1, Gate: GateOpen}, 0)
+	expect(Command{Op: OpCreate, Name: "work/run/a", Data: large[1:], Expiry: Forever()}, 0)
+	expect(add(large), 1)
+	expect(add(large[:1]), 2)
+	expect(Command{Op: OpTransaction, Name: "work/run/$transaction", Data: large, Appends: []Command{add(large)}}, 3)
+	if _, err := m.ReadPlan("work/run/a", 0, 0, 1); err != nil || deferred[0].pending.Load() == nil {
+		t.Fatalf("a command or a read has hashed deferred bytes: %v", err)
+	}
+	if digestOf(m, "work/run/a").Sum() != sha256.Sum256(make([]byte, 3*minDeferredBytes)) {
+		t.Error("the digest differs")
+	}
+	for i, d := range deferred {
+		if d.pending.Load() != nil {
+			t.Errorf("digest %d still has its bytes", i)
+		}
+	}
+	expect(add(large[:1]), 3)
 }
 
 // A group of an earlier build counts nothing. Its streams have a digest of what comes after the upgrade, and no records.
@@ -81,25 +87,17 @@ func TestStreamsOfAnEarlierBuild(t *testing.T) {
 	}
 }
 
-// BenchmarkLargeAppend is for how long an append of 32 MiB holds the lock of a group, with and without a digest that was
-// computed before.
+// BenchmarkLargeAppend is for how long an append of 32 MiB holds the lock of a group, with and without a deferred digest.
 func BenchmarkLargeAppend(b *testing.B) {
-	entry := AppendToBatch(BeginBatch(nil), &Command{Op: OpAppend, Name: "v1/a", ContentType: "text/plain", Data: make([]byte, 32<<20)})
-	for _, ahead := range []bool{true, false} {
-		b.Run(map[bool]string{true: "ahead", false: "locked"}[ahead], func(b *testing.B) {
-			for range b.N {
-				b.StopTimer()
-				m := NewMachine(0)
-				m.Apply(&Command{Op: OpCreate, Name: "v1/a", ContentType: "text/plain", Expiry: Forever()}, nil)
-				var hashed map[int]*Hashed
-				if ahead {
-					hashed = HashAhead(entry, m.Digest)
+	data := make([]byte, 32<<20)
+	for _, name := range []string{"deferred", "locked"} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				c := &Command{Op: OpCreate, Name: "v1/a", Data: data, Expiry: Forever()}
+				if name == "deferred" {
+					c.Deferred = new([]*Digest)
 				}
-				b.StartTimer()
-				_ = EachInBatch(entry, func(c *Command) {
-					c.Hashed = hashed[0]
-					m.Apply(c, nil)
-				})
+				NewMachine(0).Apply(c, nil)
 			}
 		})
 	}

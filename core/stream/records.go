@@ -53,22 +53,29 @@ func (m *Machine) startCountAndDigest(s *state, c *Command) {
 	}
 }
 
-// extendCountAndDigest updates the record count and the digest of s for c.Data, which is about to be appended to s.
-func (m *Machine) extendCountAndDigest(s *state, c *Command) {
+// minDeferredBytes is the size from which an append's digest is deferred. For less, the additional allocations and the
+// switch to another goroutine are not worth the time that Apply saves.
+const minDeferredBytes = 4 << 10
+
+// extendCountAndDigest updates the record count and the digest of s after an append. stored is the copy of the data in
+// s.hot, which never changes, unlike the command's. For deferred, see Command.Deferred.
+func (m *Machine) extendCountAndDigest(s *state, stored []byte, deferred *[]*Digest) {
 	if m.level == 0 {
 		return
 	}
 	if s.counted {
-		s.records += CountRecords(c.Data)
+		s.records += CountRecords(stored)
 	}
 	if s.digest == nil { // the stream was created at feature version 0
-		s.digest = newDigest(s.tail)
+		s.digest = newDigest(s.tail - uint64(len(stored)))
 	}
-	if h := c.Hashed; h != nil && *h.before == *s.digest {
-		s.digest = h.after
+	// A small append after a deferred one is deferred too, or it would hash the bytes of both.
+	if deferred != nil && (len(stored) >= minDeferredBytes || s.digest.pending.Load() != nil) {
+		s.digest = s.digest.extendLater(stored, s.media.json)
+		*deferred = append(*deferred, s.digest)
 		return
 	}
-	s.digest = s.digest.extend(m.hasher(), c.Data, s.media.json)
+	s.digest = s.digest.extend(m.hasher(), stored, s.media.json)
 }
 
 func (m *Machine) hasher() *hasher {

@@ -22,8 +22,9 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 	}
 	trial := m.trial(c)
 	parts := make([]Result, len(c.Appends))
+	var unneeded []*Digest // never resolved, so that large data is hashed only once
 	for i := range c.Appends {
-		r, _ := trial.append(c.appendAt(i), nil)
+		r, _ := trial.append(c.appendAt(i, &unneeded), nil)
 		if r.Err != nil {
 			r.Err = fmt.Errorf("operation %d: %w", i, r.Err)
 			return r, events
@@ -34,7 +35,7 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 		return Result{Err: err}, events
 	}
 	for i := range c.Appends {
-		parts[i], events = m.append(c.appendAt(i), events)
+		parts[i], events = m.append(c.appendAt(i, c.Deferred), events)
 	}
 	return Result{Parts: parts}, events
 }
@@ -55,10 +56,10 @@ func checkRepeats(parts []Result) error {
 		"the operations of a transaction must be all new or all repeated", repeat, fresh)}
 }
 
-// appendAt returns append i of a transaction, with the transaction's time and limits.
-func (c *Command) appendAt(i int) *Command {
+// appendAt returns append i of a transaction, with the transaction's time and limits. For deferred, see Command.Deferred.
+func (c *Command) appendAt(i int, deferred *[]*Digest) *Command {
 	one := c.Appends[i]
-	one.Now, one.Limits = c.Now, c.Limits
+	one.Now, one.Limits, one.Deferred = c.Now, c.Limits, deferred
 	return &one
 }
 

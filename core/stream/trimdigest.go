@@ -21,7 +21,7 @@ const DigestRestartLevel = 3
 // The result is in stored form (see FrameJSON). The digest hashes JSON messages without the comma after each, so clear
 // puts these commas back.
 func (d *Digest) clear(json bool) []byte {
-	hashed := d.state[sha256.Size:][:d.length()%sha256.BlockSize]
+	hashed := d.resolved()[sha256.Size:][:d.length()%sha256.BlockSize]
 	if json {
 		return bytes.ReplaceAll(hashed, []byte("\n"), []byte(",\n"))
 	}

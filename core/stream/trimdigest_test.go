@@ -51,7 +51,7 @@ func TestATrimRestartsOnlyADigestWithTrimmedBytes(t *testing.T) {
 				if restarts {
 					from = trimmed
 				}
-				if d := m.Digest("v1/s"); d.From != uint64(from*len(messages[0])) || d.Sum() != sha256.Sum256(hashed(messages[from:])) {
+				if d := digestOf(m, "v1/s"); d.From != uint64(from*len(messages[0])) || d.Sum() != sha256.Sum256(hashed(messages[from:])) {
 					t.Fatalf("%s, %d of %d trimmed: a wrong digest from %d on", contentType, trimmed, count, d.From)
 				}
 				if trimmed > 0 && bytes.Contains(portable(t, m), messages[trimmed-1][5:8]) {
@@ -59,7 +59,7 @@ func TestATrimRestartsOnlyADigestWithTrimmedBytes(t *testing.T) {
 				}
 
 				old, _ := trimmedStream(t, DigestRestartLevel-1, contentType, count, trimmed)
-				if from := old.Digest("v1/s").From; from != 0 {
+				if from := digestOf(old, "v1/s").From; from != 0 {
 					t.Fatalf("the old rule has restarted the digest at %d", from)
 				}
 				spillNow(t, old, SpillOptions{})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"ursula/core/base/iolock"
@@ -48,6 +49,9 @@ type Replica struct {
 
 	// events is a buffer that ApplyEntry reuses for every log entry.
 	events []stream.Event
+
+	deferred []*stream.Digest // the digests that the current log entry has left to compute
+	hashing  sync.WaitGroup   // the goroutine that computes those of the previous entry
 }
 
 // NewReplica returns an empty replica of a group. share is the set of slots (hash ranges of stream names) that the
@@ -163,7 +167,7 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	if err := missing.Read(); err != nil {
 		return nil, err
 	}
-	ahead := stream.HashAhead(entry, r.digest)
+	r.hashing.Wait()
 	r.mu.Lock()
 	if err := r.machine.Err(); err != nil {
 		r.mu.Unlock()
@@ -174,7 +178,7 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	changed, failed := false, error(nil)
 	err := stream.EachInBatch(entry, func(c *stream.Command) {
 		var result stream.Result
-		c.Index, c.Term, c.Hashed = index, term, ahead[len(results)]
+		c.Index, c.Term, c.Deferred = index, term, &r.deferred
 		result, r.events = r.machine.Apply(c, r.events)
 		results = append(results, result)
 		changed = changed || changesState(c, &result)
@@ -192,6 +196,7 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	r.appends.count(appended(r.events), r.machine.Time())
 	r.count()
 	r.mu.Unlock()
+	r.hashDeferred()
 	if err = cmp.Or(err, failed); err != nil {
 		r.events = nil
 		r.observer.Applied(nil, grown)
@@ -205,9 +210,20 @@ func (r *Replica) ApplyEntry(index, term uint64, entry []byte, t *Timings) ([]st
 	return results, nil
 }
 
-func (r *Replica) digest(name stream.Name) (d *stream.Digest) {
-	r.View(func(m *stream.Machine) { d = m.Digest(name) })
-	return d
+// hashDeferred computes the digests of an entry's large appends in the background, while their writers are answered and
+// the next entry is written. ApplyEntry waits for that before it applies the next entry. So the backlog is at most one
+// entry, whose bytes the memory budget still counts, because only a later entry can flush them.
+func (r *Replica) hashDeferred() {
+	digests := r.deferred
+	if len(digests) == 0 {
+		return
+	}
+	r.deferred = nil
+	r.hashing.Go(func() {
+		for _, d := range digests {
+			d.Resolve()
+		}
+	})
 }
 
 // Freeze returns a point-in-time snapshot of the replicated state, without encoding it. The caller releases it.
