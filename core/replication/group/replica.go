@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 
@@ -221,6 +222,7 @@ func (r *Replica) hashDeferred() {
 	r.deferred = nil
 	r.hashing.Go(func() {
 		for _, d := range digests {
+			runtime.Gosched() // answers and journal writes go first, so that hashing fills the wait for the disk
 			d.Resolve()
 		}
 	})
