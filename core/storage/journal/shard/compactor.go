@@ -134,7 +134,7 @@ func (c *Compactor) compact(ctx context.Context, files Files) error {
 		return c.shrink(ctx, files)
 	}
 	for ctx.Err() == nil && c.mayMove(files) {
-		g, horizon := c.holder(files.Segments())
+		g, horizon := c.holder(files.Segments(), c.staggers(files))
 		if g == nil {
 			return nil
 		}
@@ -193,10 +193,16 @@ func horizonAt(segments []journal.SegmentInfo, limit int64) uint64 {
 	return 0
 }
 
+// staggers reports whether groups take their snapshots early now. They do not while snapshots leave much to copy, because that
+// would be copied more often.
+func (c *Compactor) staggers(files Files) bool {
+	_, copied := files.Written()
+	return c.Pacer.Active() && copied-c.copied < c.limit/32
+}
+
 // holder returns the group with the most live bytes beyond its limit, or nil, and the horizon of that limit.
-func (c *Compactor) holder(segments []journal.SegmentInfo) (most Group, horizon uint64) {
+func (c *Compactor) holder(segments []journal.SegmentInfo, stagger bool) (most Group, horizon uint64) {
 	var bytes, all int64
-	stagger := c.Pacer.Active()
 	for _, g := range c.all() {
 		limit := c.limit
 		if stagger {

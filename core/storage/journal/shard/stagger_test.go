@@ -44,3 +44,16 @@ func TestGroupsAndReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
 		t.Errorf("within the limit, the snapshots are %v", replicas)
 	}
 }
+
+func TestNoSnapshotIsEarlyWhileMuchIsCopied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var actions []string
+		c, files := NewCompactor(160, slog.New(slog.DiscardHandler)), newJournal(16)
+		c.Pacer, c.Phase, files.copied = pacer.New(0), 0.5, 10
+		pacertest.Load(t, c.Pacer, 1000)
+		c.Add(&groupModel{live: map[uint64]int64{1: 1}, actions: &actions})
+		if err := c.compact(t.Context(), files); err != nil || len(actions) > 0 {
+			t.Errorf("compact: %v, actions %q", err, actions)
+		}
+	})
+}
