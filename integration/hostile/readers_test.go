@@ -37,6 +37,8 @@ func TestReadersThatDoNotRead(t *testing.T) {
 		"long-poll, HTTP/2": askOverHTTP2(t, "?offset=-1&live=long-poll"),
 	} {
 		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
 			before := memory(server)
 			for range readers {
 				ask(t, server, "/v1/stream/large")
