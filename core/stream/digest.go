@@ -13,7 +13,7 @@ import (
 // Digest is the running SHA-256 of a stream's bytes from position From. A JSON stream is hashed as NDJSON: each message
 // followed by a newline. A Digest's value never changes; an append replaces it with a new one.
 //
-// The value may not be computed yet (see Command.Deferred). Whoever needs it then computes it, or waits for the goroutine
+// The value may not be computed yet (see Command.Deferred). The first caller that needs it computes it, or waits for the goroutine
 // that does. A Digest is safe for concurrent use.
 type Digest struct {
 	From    uint64                   // position of the first byte

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Deferred digests equal plain SHA-256, and are encoded like those of a twin that hashes at once. That holds whoever resolves
+// Deferred digests equal plain SHA-256, and are encoded like those of a twin that hashes at once. That holds for any goroutine that resolves
 // them: a concurrent goroutine, a trim, a snapshot or a reader.
 func TestDeferredDigestsAreThoseOfTheBytes(t *testing.T) {
 	for seed := range uint64(20) {

@@ -1,4 +1,4 @@
-// Soak is the program behind integration/bench/soak.sh. It is not released, so its flags may change.
+// Command soak is the program behind integration/bench/soak.sh. It is not released, so its flags may change.
 //
 //	soak run FLAGS                    loads servers, and prints their latency over time
 //	soak relay FROM TO ROUND_TRIP     forwards connections with a delay
