@@ -24,6 +24,9 @@ type account struct {
 	url  string // of the proxy
 	moto *url.URL
 
+	// moto is not thread-safe. For example, DescribeAlarms fails if an alarm is created meanwhile.
+	oneRequest sync.Mutex
+
 	mu      sync.Mutex
 	answers map[string]answer // by action or X-Amz-Target; these requests do not reach moto
 	service map[string]any    // the last CreateService request of ECS
@@ -162,6 +165,8 @@ func (a *account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		out.Body = http.NoBody
 	}
 	out.Header.Del("Expect")
+	a.oneRequest.Lock()
+	defer a.oneRequest.Unlock()
 	response, err := (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(out)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadGateway)
