@@ -7,14 +7,16 @@ set -uo pipefail
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
 
-# complaints prints the failed tests of a log of go test, each with its own lines. With
+# complaints prints the failed tests of a log of go test, each with the first lines of its messages. With
 # -v these come before the verdict, otherwise after it.
 complaints() {
     awk '
+        /^ +[A-Za-z0-9_]+\.go:[0-9]+: / { more = 6 }
+        /^ *--- |^[^ ]/         { more = 0 }
         /^=== (RUN|NAME|CONT) / { test = $3; failed = 0 }
         /^ *--- (PASS|SKIP): /  { failed = 0 }
         /^ *--- FAIL: /         { print; printf "%s", said[$3]; failed = 1 }
-        /^ +[A-Za-z0-9_]+\.go:[0-9]+: / {
+        more-- > 0 {
             line = substr($0, 1, 500) "\n"
             if (failed) printf "%s", line; else said[test] = said[test] line
         }

@@ -109,7 +109,7 @@ func (w *workspace) shell(script string, args ...string) string {
 	w.t.Helper()
 	out, err := w.tryShell(script, args...)
 	if err != nil {
-		w.t.Fatalf("%s: %v\n%s", script, err, out)
+		w.t.Fatalf("%q: %v\n%s", script, err, errorsOf(out))
 	}
 	return out
 }
