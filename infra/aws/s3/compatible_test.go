@@ -159,3 +159,17 @@ func TestUploadDamagedInTransitIsRejected(t *testing.T) {
 		t.Errorf("Stat = %v", err)
 	}
 }
+
+func TestAnUploadIsHashedOnceAndItsHashIsSigned(t *testing.T) {
+	setCredentials(t)
+	synctest.Test(t, func(t *testing.T) {
+		store := double(t, s3.Options{}, func(_ http.ResponseWriter, r *http.Request) {
+			if h := r.Header; h.Get("X-Amz-Content-Sha256") != "UNSIGNED-PAYLOAD" || !strings.Contains(h.Get("Authorization"), "content-md5;") {
+				t.Errorf("the headers are %v", h)
+			}
+		})
+		if err := store.Put(t.Context(), "a.x", []byte("data")); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

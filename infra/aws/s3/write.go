@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
@@ -43,6 +44,8 @@ func (b *Store) put(ctx context.Context, op, key string, parts [][]byte, conditi
 	in := &s3.PutObjectInput{Bucket: &b.options.Bucket, Key: aws.String(b.prefix + key)}
 	if b.custom {
 		in.ContentMD5 = contentMD5(pacer.From(ctx), parts)
+		// The signature covers Content-MD5. Without TLS, the SDK would also hash the body with SHA-256.
+		how = append(how, s3.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware))
 	}
 	if condition != nil {
 		condition(in)
