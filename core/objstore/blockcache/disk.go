@@ -18,8 +18,8 @@ const (
 	pageBytes = 4096 // of the system's cache
 )
 
-// disk is a file of slots, each with a chunk. The file is never synced and never read by
-// a later process, so a crash cannot leave anything in it that counts.
+// disk is a file of slots, each with a chunk. The file is never read by a later
+// process, so a crash cannot leave anything in it that counts.
 type disk struct {
 	options Options
 	file    vfs.File
