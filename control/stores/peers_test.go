@@ -31,7 +31,7 @@ func TestPushesFromTheDisksOfOthers(t *testing.T) {
 func TestADamagedPushIsRefused(t *testing.T) {
 	_, store := openClaimed(t)
 	id := coldobject.ID{Group: 1, Object: 1}
-	object, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/a", ID: 1, To: 4, Parts: [][]byte{[]byte("text")}}})
+	object, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/a", ID: 1, To: 4, Parts: [][]byte{[]byte("text")}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const length = 1 << 20
 				store, id := newNode(t, faultfs.New()).store, coldobject.ID{Group: 1, Object: 1}
-				o, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/s", To: uint64(len(data)), Parts: [][]byte{data}}})
+				o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/s", To: uint64(len(data)), Parts: [][]byte{data}}})
 				if err != nil {
 					t.Fatal(err)
 				}

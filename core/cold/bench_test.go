@@ -36,7 +36,7 @@ func BenchmarkPutObject(b *testing.B) {
 
 func putObject(ctx context.Context, store *dirstore.Store, object uint64) error {
 	data := make([]byte, 8<<20)
-	s, err := coldobject.Build(coldobject.ID{Group: 1, Object: object}, []coldobject.Range{
+	s, err := coldobject.Build(nil, coldobject.ID{Group: 1, Object: object}, []coldobject.Range{
 		{Name: "v1/s", ID: 1, To: uint64(len(data)), Parts: [][]byte{data}, Ends: []uint64{uint64(len(data))}},
 	})
 	if err != nil {

@@ -151,7 +151,7 @@ func (l *layout) store(ctx context.Context) error {
 	if len(l.chunks) == 0 {
 		return nil
 	}
-	err := l.uploads.storeObject(ctx, l.replica, l.object, l.chunks)
+	err := l.uploads.storeObjects(ctx, l.replica, draft{l.object, l.chunks})
 	l.chunks, l.size = nil, 0
 	return err
 }
@@ -164,7 +164,7 @@ func (cp *checkpointer) storeMetadata(ctx context.Context, r *replica, cut *stre
 		return 0, nil
 	}
 	id := coldobject.ID{Group: r.ID(), Object: r.NextObject()}
-	o, err := coldobject.Build(id, []coldobject.Range{{Name: "metadata", To: uint64(len(data)), Parts: [][]byte{data}}})
+	o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "metadata", To: uint64(len(data)), Parts: [][]byte{data}}})
 	if err != nil {
 		r.commitFailed(err)
 		return 0, err

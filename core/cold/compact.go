@@ -235,11 +235,9 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 			c.pauseCompaction(ctx, r, err)
 			return
 		}
-		if err != nil {
-			c.uploads.putFailed(ctx, id.Key(), err)
+		if c.uploads.putEnded(ctx, id.Key(), err) != nil {
 			return
 		}
-		c.uploads.puts.succeeded()
 		c.keepMoved(r, sources)
 		c.commitRanges(ctx, r, command)
 	})

@@ -2,6 +2,7 @@ package cold
 
 import (
 	"context"
+	"slices"
 
 	"ursula/core/cold/manifest"
 	"ursula/core/stream"
@@ -137,4 +138,33 @@ func recordEnds(c *Chunk) (ends []uint64) {
 		at += uint64(len(part))
 	}
 	return ends
+}
+
+// splitChunks divides chunks after the first size bytes.
+func splitChunks(chunks []Chunk, size uint64) (first, rest []Chunk) {
+	for i, c := range chunks {
+		if size == 0 {
+			return chunks[:i], chunks[i:]
+		}
+		if size >= c.To-c.From {
+			size -= c.To - c.From
+			continue
+		}
+		head, tail := c, c
+		head.To, tail.From = c.From+size, c.From+size
+		ends, _ := slices.BinarySearch(c.Ends, head.To+1)
+		head.Ends, tail.Ends = c.Ends[:ends], c.Ends[ends:]
+		head.Parts, tail.Parts = nil, nil
+		for _, part := range c.Parts {
+			n := min(size, uint64(len(part)))
+			if size -= n; n > 0 {
+				head.Parts = append(head.Parts, part[:n])
+			}
+			if n < uint64(len(part)) {
+				tail.Parts = append(tail.Parts, part[n:])
+			}
+		}
+		return slices.Concat(chunks[:i], []Chunk{head}), slices.Concat([]Chunk{tail}, chunks[i+1:])
+	}
+	return chunks, nil
 }

@@ -50,7 +50,7 @@ func flushOnce(t tester, n *node, g *fakeGroup, limit int64) {
 		ranges = append(ranges, coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: c.Ends})
 		command.Ranges = append(command.Ranges, stream.FlushedRange{Name: c.Name, ID: c.ID, From: c.From, To: c.To})
 	}
-	s, err := coldobject.Build(coldobject.ID{Group: g.id, Object: command.Object}, ranges)
+	s, err := coldobject.Build(nil, coldobject.ID{Group: g.id, Object: command.Object}, ranges)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,7 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 			c.backOff()
 			return
 		}
-		c.flush(ctx, fullest)
+		c.flush(ctx, fullest, c.objectsOwed(fullest, unflushed))
 	}
 }
 
@@ -123,22 +123,43 @@ func (c *reclaimer) pickGroup() (int64, *replica) {
 	return total, fullest
 }
 
-// flush uploads and commits one object with a group's unflushed bytes.
-func (c *reclaimer) flush(ctx context.Context, r *replica) {
+// maxUploads is the most objects that one flush uploads at a time. One connection to S3 is slower than a node can append.
+const maxUploads = 4
+
+// objectsOwed returns how many objects a group's next flush should have: one, unless the flusher has fallen behind. The
+// second argument is the node's total of unflushed bytes.
+func (c *reclaimer) objectsOwed(r *replica, unflushed int64) int64 {
+	owed := r.Unflushed()
+	if c.roots == nil { // see fillsObject
+		owed = min(owed, unflushed-c.budget.targets().Flush+c.uploads.objectBytes-1)
+	}
+	return min(max(owed/c.uploads.objectBytes, 1), maxUploads)
+}
+
+// flush uploads and commits up to so many objects with a group's unflushed bytes.
+func (c *reclaimer) flush(ctx context.Context, r *replica, objects int64) {
 	if !c.mayFlush(ctx, r) {
 		return
 	}
-	chunks := r.Candidates(c.uploads.objectBytes)
+	chunks := r.Candidates(objects * c.uploads.objectBytes)
 	if len(chunks) == 0 {
 		r.commitFailed(errNoCandidates)
 		return
 	}
 	ctx, end := c.trace(ctx, r.ID())
 	defer end()
-	ctx, job := c.pace.begin(ctx, pacer.Flush, min(r.Unflushed(), c.uploads.objectBytes))
+	ctx, job := c.pace.begin(ctx, pacer.Flush, min(r.Unflushed(), objects*c.uploads.objectBytes))
 	defer job.End()
 	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction later reads an object's chunks in name order
-	_ = c.uploads.storeObject(ctx, r, r.NextObject(), chunks)                                                // storeObject handles errors; reclaim retries
+	var drafts []draft
+	for ; len(chunks) > 0; objects-- {
+		d := draft{object: r.NextObject(), chunks: chunks}
+		if chunks = nil; objects > 1 {
+			d.chunks, chunks = splitChunks(d.chunks, uint64(c.uploads.objectBytes))
+		}
+		drafts = append(drafts, d)
+	}
+	_ = c.uploads.storeObjects(ctx, r, drafts...) // storeObjects handles errors; reclaim retries
 }
 
 // mayFlush reports whether this node may upload objects for a group. With a manifest, the node must first claim the

@@ -40,36 +40,70 @@ func (u *uploader) putsBlocked(now time.Time) bool {
 	return u.claim != nil && u.claim.Load() == nil || u.puts.Closed(now)
 }
 
-// storeObject uploads the chunks as one cold object, and records their locations in the group's state.
+// draft is an object that has its number and its contents, but is not built yet.
+type draft struct {
+	object uint64
+	chunks []Chunk
+}
+
+// upload is a draft on its way to the object store. Its other fields are valid once done is closed.
+type upload struct {
+	id              coldobject.ID
+	done            chan struct{}
+	command         stream.Flush
+	packErr, putErr error
+}
+
+// storeObjects uploads the drafts concurrently, and records their locations in the group's state in order.
 //
-// After an error, the caller need not log it or back off. If the upload failed, storeObject has paused all uploads.
+// After an error, the caller need not log it or back off. If an upload failed, storeObjects has paused all uploads.
 // After any other error, it has paused this group's background jobs. A commit that returned an error may still be
-// applied later.
-func (u *uploader) storeObject(ctx context.Context, r *replica, object uint64, chunks []Chunk) error {
+// applied later. The objects after it are deleted, because they may continue its ranges.
+func (u *uploader) storeObjects(ctx context.Context, r *replica, drafts ...draft) (err error) {
 	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
-	s, command, err := u.pack(ctx, coldobject.ID{Group: r.ID(), Object: object}, rangesOf(chunks))
-	if err != nil {
-		r.commitFailed(err)
+	uploads := make([]*upload, len(drafts))
+	for i, d := range drafts {
+		up := &upload{id: coldobject.ID{Group: r.ID(), Object: d.object}, done: make(chan struct{})}
+		uploads[i] = up
+		go func() {
+			defer close(up.done)
+			var o *coldobject.Object
+			if o, up.command, up.packErr = u.pack(ctx, up.id, rangesOf(d.chunks)); up.packErr == nil {
+				buggify.Delay("cold: between numbering an object and its upload")
+				up.putErr = u.store.Put(ctx, up.id.Key(), o.Parts...)
+			}
+		}()
+	}
+	for _, up := range uploads {
+		if <-up.done; err == nil {
+			err = u.finish(ctx, r, up)
+		} else {
+			invariants.Mark("cold: an object is deleted, because an earlier one of its flush failed")
+			_ = u.store.Delete(ctx, up.id.Key()) // a leftover is an orphan
+		}
+	}
+	return err
+}
+
+// finish commits an upload, or handles its failure.
+func (u *uploader) finish(ctx context.Context, r *replica, up *upload) error {
+	if up.packErr != nil {
+		r.commitFailed(up.packErr)
+		return up.packErr
+	}
+	onlyTable := len(up.command.Ranges) == 0
+	if onlyTable {
+		r.published.unproposed = append(r.published.unproposed, up.id.Key())
+	}
+	if err := u.putEnded(ctx, up.id.Key(), up.putErr); err != nil || onlyTable {
 		return err
 	}
-	if len(command.Ranges) == 0 { // the object holds only a manifest table
-		r.published.unproposed = append(r.published.unproposed, s.ID.Key())
-		return u.put(ctx, s.ID.Key(), s)
-	}
-	if err := u.put(ctx, s.ID.Key(), s); err != nil {
-		return err
-	}
-	return u.commit(ctx, r, command)
+	return u.commit(ctx, r, up.command)
 }
 
 func (u *uploader) put(ctx context.Context, key string, o *coldobject.Object) error {
 	buggify.Delay("cold: between numbering an object and its upload")
-	if err := u.store.Put(ctx, key, o.Parts...); err != nil {
-		u.putFailed(ctx, key, err)
-		return err
-	}
-	u.puts.succeeded()
-	return nil
+	return u.putEnded(ctx, key, u.store.Put(ctx, key, o.Parts...))
 }
 
 // commit records an uploaded object in the group's state. After an error it does not delete the object, because the
@@ -87,14 +121,17 @@ func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush)
 	return nil
 }
 
-// putFailed handles a failed upload. It deletes the object, in case the store has kept all or part of it, and starts
-// the backoff for uploads. The deletion is safe, because no command that references the object has been proposed.
-func (u *uploader) putFailed(ctx context.Context, key string, err error) {
-	invariants.Mark("cold: an upload fails, and its remains are deleted")
-	if deleted := u.store.Delete(ctx, key); deleted != nil {
-		err = errors.Join(err, deleted)
+// putEnded handles the result of an upload, and returns it. After a failure it deletes the object, in case the store has
+// kept all or part of it, and starts the backoff for uploads. The deletion is safe, because no command that references
+// the object has been proposed.
+func (u *uploader) putEnded(ctx context.Context, key string, err error) error {
+	if err == nil {
+		u.puts.succeeded()
+		return nil
 	}
-	u.puts.failed(ctx, "put", err)
+	invariants.Mark("cold: an upload fails, and its remains are deleted")
+	u.puts.failed(ctx, "put", errors.Join(err, u.store.Delete(ctx, key)))
+	return err
 }
 
 // rangesOf converts the in-memory bytes that are to be flushed into the form from which coldobject.Build builds an
@@ -110,7 +147,7 @@ func rangesOf(chunks []Chunk) []coldobject.Range {
 // pack builds a cold object from ranges. It also returns the flush command to propose after the upload, which tells the
 // group's state where in the object each stream range is.
 func (u *uploader) pack(ctx context.Context, id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, stream.Flush, error) {
-	s, err := coldobject.BuildPaced(pacer.From(ctx), id, ranges)
+	s, err := coldobject.Build(pacer.From(ctx), id, ranges)
 	if err != nil {
 		return nil, stream.Flush{}, err
 	}

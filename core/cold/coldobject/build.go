@@ -39,10 +39,8 @@ type Object struct {
 // Build creates an uncompressed object (format version 2) with the ranges in the given order. The bytes are not copied,
 // so the ranges' parts must not change while the object is in use. The error wraps ErrRange if a range is inconsistent
 // or overlaps another, and ErrLimit if the data or the index is too large.
-func Build(id ID, ranges []Range) (*Object, error) { return BuildPaced(nil, id, ranges) }
-
-// BuildPaced is Build as part of a job, which also paces the object's Compress.
-func BuildPaced(job *pacer.Job, id ID, ranges []Range) (*Object, error) {
+// The job, which may be nil, also paces the object's Compress.
+func Build(job *pacer.Job, id ID, ranges []Range) (*Object, error) {
 	pack := packer{id: id}
 	entries := make([]Entry, 0, len(ranges))
 	s := &Object{ID: id, job: job, Offsets: make([]uint64, 0, len(ranges))}

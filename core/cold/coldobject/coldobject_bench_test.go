@@ -26,7 +26,7 @@ func BenchmarkBuild(b *testing.B) {
 	ranges := benchRanges()
 	b.SetBytes(8000 << 10)
 	for b.Loop() {
-		if _, err := coldobject.Build(id, ranges); err != nil {
+		if _, err := coldobject.Build(nil, id, ranges); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -119,12 +119,12 @@ func TestBuildRefusesMalformedRanges(t *testing.T) {
 	} {
 		r := good
 		change(&r)
-		if _, err := coldobject.Build(id, []coldobject.Range{r}); !errors.Is(err, coldobject.ErrRange) {
+		if _, err := coldobject.Build(nil, id, []coldobject.Range{r}); !errors.Is(err, coldobject.ErrRange) {
 			t.Errorf("%s: %v, want ErrRange", name, err)
 		}
 	}
 	overlap := []coldobject.Range{good, text("v1/a", 1, 13, "x")}
-	if _, err := coldobject.Build(id, overlap); !errors.Is(err, coldobject.ErrRange) {
+	if _, err := coldobject.Build(nil, id, overlap); !errors.Is(err, coldobject.ErrRange) {
 		t.Errorf("overlap: %v, want ErrRange", err)
 	}
 }

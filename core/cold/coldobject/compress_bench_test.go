@@ -40,7 +40,7 @@ func benchmarkObject(b *testing.B, ranges []coldobject.Range) {
 			defer reportCPU(b, cpuTime(b))
 			for b.Loop() {
 				var err error
-				if s, err = coldobject.Build(id, ranges); err != nil {
+				if s, err = coldobject.Build(nil, id, ranges); err != nil {
 					b.Fatal(err)
 				}
 				if name == "Build" {

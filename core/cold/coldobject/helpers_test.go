@@ -27,7 +27,7 @@ func (m memory) ReadAt(_ context.Context, dst []byte, offset int64) (int, error)
 
 func build(t tester, id coldobject.ID, ranges []coldobject.Range) (*coldobject.Object, memory) {
 	t.Helper()
-	s, err := coldobject.Build(id, ranges)
+	s, err := coldobject.Build(nil, id, ranges)
 	if err != nil {
 		t.Fatal(err)
 	}

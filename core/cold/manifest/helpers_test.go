@@ -38,7 +38,7 @@ func putTable(t testing.TB, b objstore.Store, group uint32, object uint64, items
 		}
 	}
 	blocks, size, table := w.Finish()
-	o, err := coldobject.Build(coldobject.ID{Group: group, Object: object}, []coldobject.Range{
+	o, err := coldobject.Build(nil, coldobject.ID{Group: group, Object: object}, []coldobject.Range{
 		{Name: "v1/bytes", ID: 1, To: 5, Parts: [][]byte{[]byte("bytes")}},
 		{Name: "table", To: size, Parts: blocks},
 	})

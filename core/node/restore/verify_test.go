@@ -127,7 +127,7 @@ func TestAnObjectThatNobodyKnows(t *testing.T) {
 			t.Fatal(err)
 		}
 		id := coldobject.ID{Group: 1, Object: 7}
-		o, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/x", ID: 1, To: 1, Parts: [][]byte{{'x'}}, Ends: []uint64{1}}})
+		o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/x", ID: 1, To: 1, Parts: [][]byte{{'x'}}, Ends: []uint64{1}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestAnObjectBeforeTheFirstCheckpoint(t *testing.T) {
 			t.Fatalf("the group has a checkpoint: %+v, %v", root, err)
 		}
 		id := coldobject.ID{Group: 1, Object: root.Term << stream.ObjectTermShift}
-		o, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/x", ID: 1, To: 1, Parts: [][]byte{{'x'}}, Ends: []uint64{1}}})
+		o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/x", ID: 1, To: 1, Parts: [][]byte{{'x'}}, Ends: []uint64{1}}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,7 +28,7 @@ func TestADamagedDiskIsNotTheObject(t *testing.T) {
 				disk, s := faultfs.New(), newStore()
 				c := open(t, s, blockcache.Options{Memory: 300 << 10, FS: disk, Dir: "cache", Disk: 8 << 20})
 				id, data := coldobject.ID{Group: 1, Object: 1}, content("data", 1<<20)
-				object, err := coldobject.Build(id, []coldobject.Range{{Name: "v1/s", To: 1 << 20, Parts: [][]byte{data}}})
+				object, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/s", To: 1 << 20, Parts: [][]byte{data}}})
 				if err != nil {
 					t.Fatal(err)
 				}
