@@ -62,7 +62,8 @@ type Options struct {
 	// no limit. It may be called concurrently.
 	Movable func(group uint32) int
 	// CompactedBytes returns the most stream bytes that a compaction of a group may copy into one object, which it holds
-	// in memory. Nil means compaction.MaxBytes. It may be called concurrently.
+	// in memory. It also bounds the objects that a flush uploads at a time. Nil means compaction.MaxBytes. It may be called
+	// concurrently.
 	CompactedBytes func(group uint32) int
 	// ScrubDigests removes trimmed bytes from the digests of a group's streams. A digest can hold such bytes, because
 	// its SHA-256 state buffers up to 63 of the stream's last bytes in clear text. If a stream's digest still holds
@@ -128,7 +129,9 @@ func NewFlusher(o Options) *Flusher {
 	f.uploads = newUploader(&o, &f.claim, &f.count)
 	f.pace = &pace{pacer: o.Pacer, budget: o.Budget}
 	f.tasks = &taskRunner{kick: f.Kick}
-	f.reclaimer = &reclaimer{budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace, pace: f.pace}
+	f.reclaimer = &reclaimer{
+		budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, maxBytes: o.CompactedBytes, trace: o.Trace, pace: f.pace,
+	}
 	var checkpoints *checkpointer
 	if o.Manifest != nil {
 		checkpoints = newCheckpointer(&o, &f.claim, f.uploads, &f.count)

@@ -21,7 +21,8 @@ type reclaimer struct {
 	replicas *replicaSet
 	evictor  *evictor
 	uploads  *uploader
-	roots    *rootClaimer // nil without a manifest
+	roots    *rootClaimer           // nil without a manifest
+	maxBytes func(group uint32) int // see Options.CompactedBytes
 	trace    traceFunc
 	pace     *pace
 	stalled  backoff.Gate // backs off while memory is over a watermark and nothing can be flushed
@@ -48,7 +49,7 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 			c.backOff()
 			return
 		}
-		c.flush(ctx, fullest, c.objectsOwed(fullest, unflushed))
+		c.flush(ctx, fullest)
 	}
 }
 
@@ -126,21 +127,21 @@ func (c *reclaimer) pickGroup() (int64, *replica) {
 // maxUploads is the most objects that one flush uploads at a time. One connection to S3 is slower than a node can append.
 const maxUploads = 4
 
-// objectsOwed returns how many objects a group's next flush should have: one, unless the flusher has fallen behind. The
-// second argument is the node's total of unflushed bytes.
-func (c *reclaimer) objectsOwed(r *replica, unflushed int64) int64 {
-	owed := r.Unflushed()
-	if c.roots == nil { // see fillsObject
-		owed = min(owed, unflushed-c.budget.targets().Flush+c.uploads.objectBytes-1)
+// objectsOwed returns how many objects a group's next flush has: as many as the group fills, within the memory that a compaction
+// may use. A store without a manifest gets one at a time, because it is on the members' own disks.
+func (c *reclaimer) objectsOwed(r *replica) int64 {
+	if !c.fillsObject(r) {
+		return 1
 	}
-	return min(max(owed/c.uploads.objectBytes, 1), maxUploads)
+	return min(max(min(r.Unflushed(), int64(c.maxBytes(r.ID())))/c.uploads.objectBytes, 1), maxUploads)
 }
 
-// flush uploads and commits up to so many objects with a group's unflushed bytes.
-func (c *reclaimer) flush(ctx context.Context, r *replica, objects int64) {
+// flush uploads and commits some of a group's unflushed bytes.
+func (c *reclaimer) flush(ctx context.Context, r *replica) {
 	if !c.mayFlush(ctx, r) {
 		return
 	}
+	objects := c.objectsOwed(r)
 	chunks := r.Candidates(objects * c.uploads.objectBytes)
 	if len(chunks) == 0 {
 		r.commitFailed(errNoCandidates)

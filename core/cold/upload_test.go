@@ -17,65 +17,87 @@ import (
 // distantStore takes about a second for each upload, and less for later objects, so that uploads end out of order.
 type distantStore struct {
 	objstore.Store
-	fails uint32 // the serial number of an object, or 0
+	fails uint64 // the number of an object, or 0
 	puts  atomic.Int64
 }
 
 func (s *distantStore) Put(ctx context.Context, key string, parts ...[]byte) error {
 	id, _ := coldobject.ParseKey(key)
 	s.puts.Add(1)
-	time.Sleep(time.Second - time.Duration(uint32(id.Object))*time.Millisecond)
-	if uint32(id.Object) == s.fails {
+	time.Sleep(time.Second - time.Duration(id.Object%100)*time.Microsecond)
+	if id.Object == s.fails {
 		return errFault
 	}
 	return s.Store.Put(ctx, key, parts...)
 }
 
-func withDistantStore(n *node, g *fakeGroup, fails uint32) *distantStore {
-	store := &distantStore{Store: n.store, fails: fails}
-	n.flusher = cold.NewFlusher(cold.Options{Store: store, Reader: n.reader, Budget: n.budget, ObjectBytes: 30_500}) // ends inside records
-	n.flusher.Add(g)
-	return store
+// fallBehind gives the world a flusher that owes eight objects, which end inside records.
+func (w *world) fallBehind(t *testing.T, store *distantStore, streams, memory int) {
+	w.stop()
+	for i := range 115 {
+		name := stream.Name(fmt.Sprint("v1/s", i%streams))
+		if i < streams {
+			w.create(name, string(record(i, 700)))
+		} else {
+			w.append(name, record(i, 700))
+		}
+	}
+	store.Store = w.store
+	w.flusher = cold.NewFlusher(cold.Options{
+		Store: store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
+		CompactedBytes: func(uint32) int { return memory }, Manifest: &cold.Manifest{Interval: time.Hour},
+	})
+	w.flusher.Claimed(w.store, testStore)
+	w.flusher.Add(w.group)
+	w.stop = (&node{flusher: w.flusher}).run(t)
 }
 
-func TestAFlusherThatIsBehindUploadsSeveralObjectsAtATime(t *testing.T) {
-	for _, streams := range []int{1, 7, 100} {
-		t.Run(fmt.Sprint(streams, " streams"), func(t *testing.T) {
-			bubble(t, func(t *testing.T, n *node, g *fakeGroup) {
-				store := withDistantStore(n, g, 0)
-				fill(g, streams, 440_000)
-				defer n.run(t)()
-				time.Sleep(2 * time.Second)
-				synctest.Wait()
-				if g.Unflushed() > testWatermarks.Flush || store.puts.Load() != 8 || g.swept != 0 {
-					t.Fatalf("%d bytes are unflushed after %d uploads, of which %d were useless", g.Unflushed(), store.puts.Load(), g.swept)
-				}
-				n.checkAll(t, g)
-			})
+func TestAFlushThatIsBehindUploadsSeveralObjectsAtATime(t *testing.T) {
+	for _, c := range []struct{ streams, memory, atATime int }{{1, 1 << 20, 4}, {7, 1 << 20, 4}, {100, 1 << 20, 4}, {7, 20_000, 2}, {7, 5000, 1}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			defer func() { w.stop() }()
+			w.fallBehind(t, &distantStore{}, c.streams, c.memory)
+			time.Sleep(2 * time.Second)
+			synctest.Wait()
+			if got, want := w.group.Unflushed(), int64(80_500-2*c.atATime*10_000); got != want {
+				t.Errorf("%+v: %d bytes are unflushed, not %d", c, got, want)
+			}
+			w.check(t, w.group.machine)
 		})
 	}
 }
 
 func TestObjectsAfterAFailedOneAreNeitherCommittedNorKept(t *testing.T) {
+	const second = 1<<stream.ObjectTermShift | 2
 	for _, step := range []string{"upload", "commit"} {
 		t.Run(step, func(t *testing.T) {
-			bubble(t, func(t *testing.T, n *node, g *fakeGroup) {
-				if store := withDistantStore(n, g, 2); step == "commit" {
-					store.fails = 0
-					g.outcome = func(f stream.Flush) (bool, error) {
-						if uint32(f.Object) == 2 {
-							return true, errFault
+			synctest.Test(t, func(t *testing.T) {
+				w, store, kept := newWorld(t), &distantStore{fails: second}, 1
+				defer func() { w.stop() }()
+				if step == "commit" {
+					store.fails, kept = 0, 2
+					w.group.recommit(func(c *stream.Command) (bool, error) {
+						if c.Op == stream.OpFlush && c.Flush.Object == second {
+							return true, errPerhaps
 						}
 						return true, nil
+					})
+				}
+				w.fallBehind(t, store, 1, 1<<20)
+				time.Sleep(time.Second)
+				synctest.Wait()
+				if store.puts.Load() != 4 || w.group.Unflushed() != int64(80_500-kept*10_000) {
+					t.Errorf("%d bytes are unflushed after %d uploads", w.group.Unflushed(), store.puts.Load())
+				}
+				for i := range 4 {
+					if _, err := w.store.Stat(t.Context(), coldobject.Of(0, uint64(second-1+i)).Key()); (err == nil) != (i < kept) {
+						t.Errorf("object %d: %v", i+1, err)
 					}
 				}
-				fill(g, 1, 440_000)
-				defer n.run(t)()
-				time.Sleep(time.Minute)
-				if stored := len(n.objects(t)); g.Unflushed() > testWatermarks.Flush || stored != len(g.objects) || g.swept != 0 {
-					t.Fatalf("%d bytes are unflushed; of %d objects %d are referenced, and %d were useless", g.Unflushed(), stored, len(g.objects), g.swept)
-				}
-				n.checkAll(t, g)
+				time.Sleep(2 * time.Hour)
+				synctest.Wait()
+				w.checkPublished(t)
 			})
 		})
 	}
