@@ -36,17 +36,12 @@ func (p *pace) begin(ctx context.Context, k pacer.Kind, size int64) (context.Con
 func (p *pace) measured(unflushed, grown int64, groups []*replica) {
 	p.flushed.Store(grown - unflushed)
 	var next *time.Time
-	var owed int64
 	for _, r := range groups {
-		if r.Leads() {
-			owed += r.Unflushed()
-		}
 		if r.published != nil && (next == nil || r.published.due.Before(*next)) {
 			next = new(r.published.due)
 		}
 	}
 	p.deadline.Store(next)
-	p.pacer.SetBacklog(pacer.Flush, owed)
 }
 
 // urgency reaches 1 long before an append could be refused, and half a lead before a checkpoint is due.

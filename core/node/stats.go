@@ -42,8 +42,8 @@ func (n *Node) Stats() Stats {
 	s := Stats{
 		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(),
 		Flush: n.store.flusher.Stats(), Damaged: n.store.reader.Damaged(), Reads: n.store.reader.Stats(),
-		Background: n.options.Pacer.Usage(),
 	}
+	var owed int64
 	for _, g := range n.groups.All() {
 		u := g.Engine.Replica().Usage()
 		s.Streams += u.Streams
@@ -54,8 +54,11 @@ func (n *Node) Stats() Stats {
 		s.Cold += u.ColdBytes
 		if g.Engine.Leads() {
 			s.Leading++
+			owed += u.Unflushed
 		}
 	}
+	n.options.Pacer.SetBacklog(pacer.Flush, owed) // the flusher cannot count while it waits for the store
+	s.Background = n.options.Pacer.Usage()
 	if n.journal.logs != nil {
 		s.JournalDisk, s.JournalLive = n.journal.logs.Held()
 		s.Journal = n.journal.logs.Stats()
