@@ -83,10 +83,17 @@ export interface Appended {
   duplicate: boolean;
 }
 
+type Bootstrap<T> = Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string };
+
 const originOf = ({ headers }: Response): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
 
 /** @internal Reports whether an offset is the one before a stream's first byte. */
 export const isStart = (offset: string): boolean => /^0+_/.test(offset);
+
+/** Returns a `catch` handler that turns some refusals into `undefined`. */
+const unlessStatus = (...statuses: number[]) => (error: unknown): undefined => {
+  if (!hasStatus(error, ...statuses)) throw error;
+};
 
 /** Returns JSON in ASCII, which a header can carry. */
 const asciiJson = (value: unknown): string => JSON.stringify(value).replace(/[\u007f-\uffff]/g, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
@@ -207,7 +214,7 @@ export class Stream<T = unknown> {
   }
 
   /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
-  async bootstrap({ signal }: Cancel = {}): Promise<Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string }> {
+  async bootstrap({ signal }: Cancel = {}): Promise<Bootstrap<T>> {
     const response = await this.#connection.request(extensionUrl(this.place, "bootstrap"), { signal });
     const [first, ...rest] = parseMultipart(header(response, "Content-Type"), new Uint8Array(await response.arrayBuffer()));
     const at = header(response, "Stream-Snapshot-Offset");
@@ -230,16 +237,18 @@ export class Stream<T = unknown> {
   /**
    * Opens a document by its bootstrap and follows it, across lost connections, until it is closed or the signal aborts. If
    * the server no longer has the reader's offset, it starts again with another `reset`. A trimmed State stream begins with its fold.
+   * With `compacted`, so does every stream that has a fold, instead of its history or snapshot.
    */
-  async *open({ signal }: Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
+  async *open({ compacted = false, signal }: { compacted?: boolean } & Cancel = {}): AsyncGenerator<DocumentEvent<T>> {
     for (;;) {
       let following = false;
       try {
-        let start = await this.bootstrap({ signal });
-        if (start.truncated) start = { ...start, ...(await this.#fold(signal)) };
+        // The refusal of a HEAD has no code, so the bootstrap gets to report it.
+        const head = await this.head({ signal }).catch(unlessStatus(400, 401, 403, 404, 410));
+        const start = await this.#start(head, compacted, signal);
         yield { ...start, reset: true };
         if (start.closed) return;
-        const { contentType } = await this.head({ signal });
+        const { contentType } = head && head.createdAt === start.createdAt ? head : await this.head({ signal });
         following = true;
         const batches = /^text\//i.test(contentType) ? this.#poll(start.offset, signal) : this.#tail(start.offset, contentType, signal);
         for await (const batch of batches) yield { ...batch, reset: false };
@@ -251,11 +260,22 @@ export class Stream<T = unknown> {
     }
   }
 
-  /** Returns the first batch of a stream that has a fold. A bootstrap has only the written messages, and so lacks the rows before a trim. */
-  async #fold(signal?: AbortSignal): Promise<(Batch<T> & { truncated: false }) | undefined> {
-    if ((await this.head({ signal })).compactedOffset === undefined) return undefined;
-    const response = await this.#connection.request(withQuery(this.url, { offset: "-1" }), { signal });
-    return { ...((await readBatch(response)) as Batch<T>), truncated: false };
+  /** Returns the first batch of `open`. A bootstrap has only the written messages, and so lacks the rows before a trim. */
+  async #start(head: Head | undefined, compacted: boolean, signal?: AbortSignal): Promise<Bootstrap<T>> {
+    const wanted = head && (compacted || (head.snapshotOffset === undefined && !isStart(head.retainedOffset ?? "0_")));
+    const fold = wanted ? await this.#fold(head, signal) : undefined;
+    if (fold) return fold;
+    const start = await this.bootstrap({ signal });
+    const overtaken = start.truncated && start.retainedOffset !== head?.retainedOffset; // by a trim after the HEAD
+    return (overtaken ? await this.#fold(await this.head({ signal }), signal) : undefined) ?? start;
+  }
+
+  /** Returns the fold and the messages after it in the form of a bootstrap, if there is a fold. */
+  async #fold({ compactedOffset, retainedOffset, identity, createdAt }: Head, signal?: AbortSignal): Promise<Bootstrap<T> | undefined> {
+    if (compactedOffset === undefined) return undefined;
+    const response = await this.#connection.request(withQuery(this.url, { offset: "-1" }), { signal }).catch(unlessStatus(410));
+    if (!response?.headers.has("Stream-Compacted-Offset")) return undefined; // it was removed after the HEAD
+    return { ...((await readBatch(response)) as Batch<T>), snapshot: undefined, parts: [], truncated: false, retainedOffset, identity, createdAt };
   }
 
   /** Follows a text stream by long-polls, because SSE would change its line ends and encoding. */

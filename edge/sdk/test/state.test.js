@@ -46,6 +46,31 @@ test("after retention has trimmed up to the fold, open and follow still give eve
   for (const batches of [opened, listed]) assert.deepEqual(rowsOf(batches), { old: 0, busy: 2, new: 9 });
   assert.deepEqual([opened[0].reset, opened[0].truncated], [true, false]);
   assert.ok((await stream.head()).compactedOffset > start);
+  for (const compacted of [false, true]) assert.deepEqual((await openFirst(bucket, { compacted })).reads, ["?offset=-1"]);
+});
+
+// Returns the first event of `open`, and the last path segment or the query of each GET before it.
+async function openFirst({ name }, options) {
+  const reads = [];
+  const spy = (url, init) => (init.method === "HEAD" || reads.push(new URL(url).search || String(url).split("/").at(-1)), fetch(url, init));
+  for await (const event of new Bucket(server, { bucket: name, token, fetch: spy }).stream("rows").open(options)) return { ...event, reads };
+}
+
+test("open with compacted starts from the fold, and plain open from the history", async (t) => {
+  const { bucket, stream, write } = await newStream();
+  await assert.rejects(bucket.stream("missing").open({ compacted: true }).next(), { code: "stream-not-found" });
+  await write(["old", 0]);
+  assert.deepEqual(rowsOf([await openFirst(bucket, { compacted: true })]), { old: 0 });
+  await write(...Array.from({ length: 1000 }, (_, n) => ["busy", n]));
+  await until(async () => (await stream.head()).compactedOffset);
+  const [folded, plain] = [await openFirst(bucket, { compacted: true }), await openFirst(bucket)];
+  assert.deepEqual([folded.reset, folded.truncated, folded.messages.length, folded.reads], [true, false, 2, ["?offset=-1"]]);
+  assert.deepEqual([plain.messages.length, plain.reads, plain.offset], [1001, ["bootstrap"], folded.offset]);
+  const opened = collect(t, (cancel) => stream.open({ ...cancel, compacted: true }));
+  await until(() => opened.length > 0);
+  const last = await write(["new", 1]);
+  await until(() => opened.at(-1).offset === last);
+  assert.deepEqual(rowsOf(opened), { old: 0, busy: 999, new: 1 });
 });
 
 for (const [crdt, kind] of Object.entries(kinds)) {
