@@ -8,6 +8,9 @@ import { json } from "./media.js";
 import { bodyIs, statusIs } from "./proofs.js";
 import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
 import { BucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
+import { type WebhookNotification, WebhookVerifier } from "./webhook.js";
+import type { Work, WorkOptions } from "./worker/options.js";
+import { Worker } from "./worker/worker.js";
 
 export interface ListedStream {
   name: string;
@@ -85,6 +88,7 @@ export class Bucket {
   readonly #urls: BucketUrls;
   readonly #client: Client;
   readonly #connection: Connection;
+  readonly #webhooks: WebhookVerifier;
 
   /** `server` is a URL such as `https://streams.example.com`. The default bucket is the one below `/v1/stream/`. */
   constructor(server: string, options: ConnectionOptions & { bucket?: string } = {}) {
@@ -92,6 +96,7 @@ export class Bucket {
     this.#urls = new BucketUrls(server, this.name);
     this.#client = new Client(options, this.#urls);
     this.#connection = this.#client.connection;
+    this.#webhooks = new WebhookVerifier(this.#connection, `${this.#urls.root}/__ds/jwks.json`);
   }
 
   /** Creates the bucket, and reports whether it is new. One that exists keeps its settings. */
@@ -196,6 +201,23 @@ export class Bucket {
       ? this.#client.appender.write(this.#connection, urls, attempt, signal)
       : writeWithOwnProducers(this.#connection, attempt, signal));
     return results.map((r, i) => ({ offset: r.stream_next_offset, etag: r.etag, duplicate: r.status === 204 && operations[i]?.producer !== undefined }));
+  }
+
+  /**
+   * Creates the pull-wake subscription `id` unless it exists, and calls the handler with each batch of its streams: at least once,
+   * and in each stream's order. A batch is acknowledged when the handler returns, and retried later if it throws. The call resolves
+   * once the signal has aborted and the handlers have returned. It rejects if the server refuses the subscription, or that is deleted.
+   */
+  async work<T = unknown>(id: string, options: WorkOptions, handler: (work: Work<T>) => unknown): Promise<void> {
+    await new Worker(this.#client, this.#urls.root, id, options, handler).run();
+  }
+
+  /**
+   * Returns the notification in a webhook's request, given its unparsed body and its `Webhook-Signature` header. It throws unless
+   * this bucket has signed the body within five minutes. The bucket's public keys are cached, so reuse the `Bucket`.
+   */
+  verifyWebhook(body: string | Uint8Array, signature: string | string[] | null | undefined): Promise<WebhookNotification> {
+    return this.#webhooks.verify(body, signature);
   }
 
   async #listed(e: Entry, options: ListOptions): Promise<ListedStream> {

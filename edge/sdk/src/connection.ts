@@ -116,6 +116,11 @@ export class Connection {
     return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential);
   }
 
+  /** Returns a connection with another token, which is not renewed. */
+  as(token: string, timeoutMs: number): Connection {
+    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs });
+  }
+
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
   readonly fetch = async (url: RequestInfo | URL, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
     const send = async (token: string): Promise<Response> => {

@@ -12,3 +12,6 @@ export type { Permission } from "./sign.js";
 export type { Pending, Storage, Stored } from "./storage.js";
 export { Stream } from "./stream.js";
 export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot } from "./stream.js";
+export type { SubscribedStream } from "./subscription.js";
+export type { WebhookNotification } from "./webhook.js";
+export type { Work, WorkOptions } from "./worker/options.js";

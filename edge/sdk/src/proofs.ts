@@ -30,3 +30,6 @@ export const bodyIs = (expected: (body: unknown) => boolean): Proof => async (re
     return false;
   }
 };
+
+/** For an answer that is a JSON object with a field. */
+export const bodyHas = (field: string): Proof => bodyIs((body) => field in Object(body));

@@ -27,22 +27,25 @@ export class BucketUrls {
   readonly server: string;
   readonly bucket: string;
   readonly listing: string;
+  /** The root of the protocol, without a final slash. */
+  readonly root: string;
 
   constructor(server: string, private readonly name: string) {
     if (/[?#]/.test(server)) throw new TypeError("the URL of a server has no query or fragment");
     if (!/^[a-z0-9_-]+$/.test(name)) throw new TypeError(`no bucket can have the name ${JSON.stringify(name)}`);
     this.server = server.replace(/\/$/, "");
     this.bucket = `${this.server}/${name}`;
-    this.listing = name === builtIn ? `${this.bucket}/stream/__ds/streams` : `${this.bucket}/streams`;
+    this.root = name === builtIn ? `${this.bucket}/stream` : `${this.server}/v1/buckets/${name}/stream`;
+    this.listing = name === builtIn ? `${this.root}/__ds/streams` : `${this.bucket}/streams`;
   }
 
   /** Returns the short URL if the stream has one, because earlier releases know no other. */
   stream(name: string): string {
     const path = escapeName(name);
-    if (this.name === builtIn) return `${this.bucket}/stream/${path}`;
+    if (this.name === builtIn) return `${this.root}/${path}`;
     const short = hasShortUrl(this.name, name);
     if (isRoute(name) || (!short && name.startsWith("__ds/"))) throw new TypeError(`no stream of a bucket can have the name ${JSON.stringify(name)}, which is a route`);
-    return short ? `${this.bucket}/${path}` : `${this.server}/v1/buckets/${this.name}/stream/${path}`;
+    return `${short ? this.bucket : this.root}/${path}`;
   }
 }
 

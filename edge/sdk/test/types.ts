@@ -1,5 +1,5 @@
 // The published declarations, as a strict project sees them. This file is only compiled.
-import { Bucket, type Provider, signUrl } from "@ursula/sdk";
+import { Bucket, type Provider, signUrl, type WebhookNotification } from "@ursula/sdk";
 import { connectLoro } from "@ursula/sdk/loro";
 import { connectYjs } from "@ursula/sdk/yjs";
 import { EphemeralStore, LoroDoc } from "loro-crdt";
@@ -18,3 +18,13 @@ for await (const update of bucket.follow<{ n: number }>({ a: "-1" })) {
 
 // @ts-expect-error: a permission has a name or a prefix
 await signUrl("http://127.0.0.1:4437", "secret", { name: "a", prefix: "a" });
+
+for await (const { messages } of bucket.stream<{ n: number }>("a").open({ compacted: true })) messages[0]?.n.toFixed();
+
+await bucket.work<{ n: number }>("workers", { pattern: "jobs/*", onError: console.error }, async ({ messages, skippedBytes, signal }) => {
+  await fetch(`/${messages[0]?.n.toFixed()}/${skippedBytes.toFixed()}`, { signal });
+  // @ts-expect-error: messages have the given type
+  messages[0]?.n.trim();
+});
+
+export const receive = async (request: Request): Promise<WebhookNotification> => bucket.verifyWebhook(await request.text(), request.headers.get("Webhook-Signature"));

@@ -1,0 +1,85 @@
+// Bucket.verifyWebhook, against one node that the tests may kill: see integration/client/sdksubscriptions_test.go.
+import assert from "node:assert/strict";
+import { generateKeyPairSync, sign } from "node:crypto";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { buffer } from "node:stream/consumers";
+import { test } from "node:test";
+import { Bucket } from "@ursula/sdk";
+import { backoff, bucket as builtIn, create, fresh, json, killNode, server, token, until } from "./setup.js";
+
+test("a receiver handles every message in order, although it and the server fail", async (t) => {
+  const bucket = new Bucket(server, { bucket: fresh(), token, backoff });
+  await bucket.create();
+  const [handled, requests, root] = [[], [], `${server}/v1/buckets/${bucket.name}/stream`];
+  const headers = { Authorization: `Bearer ${token}`, "Content-Type": json };
+  const faults = [(request) => request.socket.destroy(), killNode];
+  async function receive(request) {
+    const [body, signature] = [await buffer(request), request.headers["webhook-signature"]];
+    const notification = await bucket.verifyWebhook(body, signature);
+    requests.push({ body, signature, notification });
+    for (const { name, ackedOffset } of notification.streams) handled.push(...(await (await fetch(`${root}/${name}?offset=${ackedOffset}`, { headers })).json()));
+    await faults.shift()?.(request);
+  }
+  const receiver = createServer((request, response) => receive(request).then(() => response.writeHead(200, { "Content-Type": json }).end('{"done":true}'), () => response.writeHead(400).end()));
+  await once(receiver.listen(0, "127.0.0.1"), "listening");
+  t.after(() => receiver.close().closeAllConnections());
+  const config = { type: "webhook", pattern: "jobs/*", webhook: { url: `http://127.0.0.1:${receiver.address().port}/` } };
+  assert.equal((await fetch(`${root}/__ds/subscriptions/hook`, { method: "PUT", headers, body: JSON.stringify(config) })).status, 201);
+
+  const stream = await create("jobs/a", json, "0", bucket);
+  for (let n = 1; n <= 3; n++) {
+    await until(() => requests.length >= n);
+    await stream.append(`${n}`, { contentType: json });
+  }
+  await until(() => handled.includes(3));
+  assert.deepEqual([...new Set(handled)], [0, 1, 2, 3]);
+
+  const [{ body, signature, notification: { subscriptionId, callbackUrl, streams } }] = requests;
+  assert.deepEqual([subscriptionId, callbackUrl], ["hook", `${root}/__ds/subscriptions/hook/callback`]);
+  assert.deepEqual(streams.map((s) => [s.name, s.pending, s.skippedBytes, s.ackedOffset < s.tailOffset]), [["jobs/a", true, 0, true]]);
+  await assert.rejects(bucket.verifyWebhook(`${body} `, signature), /does not match/);
+  await assert.rejects(builtIn.verifyWebhook(body, signature), /key is not in/);
+});
+
+const body = JSON.stringify({ subscription_id: "ü", streams: [{ path: "a", skipped_bytes: 7 }] });
+
+function newKey() {
+  const [kid, { publicKey, privateKey }] = [fresh(), generateKeyPairSync("ed25519")];
+  const header = (t = Math.floor(Date.now() / 1000)) => `t=${t},kid=${kid},ed25519=${sign(null, Buffer.from(`${t}.${body}`), privateKey).toString("base64url")}`;
+  return { jwk: { ...publicKey.export({ format: "jwk" }), kid }, header };
+}
+
+// The server cannot rotate its keys, so this one is a mock.
+function publisher(...keys) {
+  const published = { keys, downloads: 0 };
+  published.bucket = new Bucket(server, { fetch: async () => (published.downloads++, published.keys ? Response.json({ keys: published.keys.map((key) => key.jwk) }) : new Response("", { status: 503 })) });
+  return published;
+}
+
+test("a malformed, old or future signature is refused without a download", async () => {
+  const [key, now] = [newKey(), Math.floor(Date.now() / 1000)];
+  const published = publisher(key);
+  for (const header of [undefined, null, "", "t=1", key.header().slice(0, -1), key.header("NaN")]) await assert.rejects(published.bucket.verifyWebhook(body, header), /malformed/);
+  for (const time of [now - 400, now + 400]) await assert.rejects(published.bucket.verifyWebhook(body, key.header(time)), /timestamp/);
+  await assert.rejects(published.bucket.verifyWebhook(JSON.parse(body), key.header()), TypeError);
+  assert.equal(published.downloads, 0);
+  await assert.rejects(published.bucket.verifyWebhook(body, key.header(now - 400).replace(/^t=\d+/, `t=${now}`)), /does not match/);
+});
+
+test("keys are cached, downloaded again for a new one or after a failure, and expire", async (t) => {
+  const [old, next] = [newKey(), newKey()];
+  const published = publisher(old);
+  const verify = (key) => published.bucket.verifyWebhook(body, key.header());
+  await verify(old);
+  assert.deepEqual([(await verify(old)).streams[0].skippedBytes, published.downloads], [7, 1]);
+  published.keys = undefined;
+  await assert.rejects(verify(next), { status: 503 });
+  published.keys = [next, old];
+  const results = await Promise.allSettled([next, newKey(), newKey(), old].map(verify));
+  assert.deepEqual([results.map((r) => r.value?.subscriptionId), published.downloads], [["ü", undefined, undefined, "ü"], 3]);
+  published.keys = [next];
+  const later = Date.now() + 301_000;
+  t.mock.method(Date, "now", () => later);
+  await assert.rejects(verify(old), /key is not in/);
+});

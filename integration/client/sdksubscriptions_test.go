@@ -1,0 +1,54 @@
+package client
+
+import (
+	"net/http"
+	"os"
+	"slices"
+	"testing"
+
+	"ursula/integration/credentials"
+	"ursula/integration/harness"
+)
+
+// subscriberPolicy also grants the subscriptions of buckets, which the shared credentials lack.
+const subscriberPolicy = `
+[[allow]]
+subject       = "suite"
+may           = ["read", "append", "create", "delete"]
+streams       = ["**"]
+subscriptions = ["*"]
+
+[[allow]]
+subject              = "suite"
+may                  = ["read", "append", "create", "delete", "manage"]
+bucket               = "*"
+streams              = ["**"]
+bucket-subscriptions = ["*"]
+`
+
+// TestSDKSubscriptions runs the SDK's worker and webhook receiver against a single node, so that each kill is an outage.
+func TestSDKSubscriptions(t *testing.T) {
+	harness.ParallelBusy(t)
+	project := installPacked(t, "")
+	t.Run("worker", func(t *testing.T) { runSubscribers(t, project, "", "worker.js") })
+	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "", "webhook.js") })
+	t.Run("worker with 0.4", func(t *testing.T) { // which neither repeats a wake nor reports skipped data
+		runSubscribers(t, project, harness.Release(t, harness.FourthRelease), "worker.js", "URSULA_TEST_FOURTH_RELEASE=1")
+	})
+}
+
+// runSubscribers runs a suite against a program, or against the one under test if that is "".
+func runSubscribers(t *testing.T, project, program, file string, env ...string) {
+	c := credentials.New(t)
+	args := append(c.Flags(), "--allow-loopback-webhooks")
+	if err := os.WriteFile(args[slices.Index(args, "--policy")+1], []byte(subscriberPolicy), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	server := harness.Start(t, harness.Config{Binary: program, Args: args})
+	control := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := server.Revive(r.Context()); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+		}
+	}))
+	runSuite(t, project, append(env, harness.URLVar+"="+server.URL(), "URSULA_TEST_TOKEN="+c.Token, "URSULA_TEST_CONTROL_URL="+control), file)
+}
