@@ -93,19 +93,61 @@ func randomMessage(r *rand.Rand, n int) string {
 		pick("a", "a", "b"), pick("1", "2", `\u0032`, "3"), value, pick("insert", "update", "update", "upsert", "delete"))
 }
 
-func fold(t *testing.T, parts ...string) string {
+func sourceOf(stored string) Source {
+	return Source{Size: int64(len(stored)), Yield: func() {}, Read: func(dst []byte, at int64) error {
+		copy(dst, stored[at:at+int64(len(dst))])
+		return nil
+	}}
+}
+
+func fold(t *testing.T, stored string) string {
 	t.Helper()
-	f := NewFolder(Limits{Bytes: 4 << 10, Fields: 100})
-	for _, part := range parts {
-		if err := f.Add([]byte(part)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	folded, err := f.Fold()
+	folded, err := Fold(sourceOf(stored), Limits{Bytes: 4 << 10, Fields: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return string(folded)
+}
+
+// The rows that were deleted need not fit into memory, and the result does not depend on the number of passes.
+func TestOnlyTheResultIsLimited(t *testing.T) {
+	for seed := range scenario.Seeds(30) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		var history, deletes strings.Builder
+		for n := range 1000 {
+			if n%25 == 0 {
+				history.WriteString(randomMessage(r, n) + ",\n")
+			}
+			history.WriteString(change("insert", strconv.Itoa(n), `{"x":1}`))
+			deletes.WriteString(change("delete", strconv.Itoa(n), "null"))
+		}
+		stored := history.String() + `{"type":"t","key":7,"headers":{"operation":"insert"}}` + ",\n" + deletes.String()
+		want, err := Fold(sourceOf(stored), Limits{MaxBytes, MaxFields})
+		if got := fold(t, stored); err != nil || got != string(want) {
+			t.Fatalf("seed %d: %v\n%swant\n%s", seed, err, got, want)
+		}
+	}
+}
+
+func TestADeleteStaysOnlyAfterAMessageForItsRow(t *testing.T) {
+	last := change("insert", "last", "1")
+	for key, row := range map[string]string{
+		``: "undefined", `"key":7,`: "7", `"key":7.0,`: "7", `"key":-0,`: "0", `"key":1e21,`: "1e+21", `"key":1E-7,`: "1e-7",
+		`"key":1e999,`: "Infinity", `"key":-1e999,`: "-Infinity", `"key":null,`: "null", `"key":true,`: "true", `"key":{"a":1},`: "[object Object]",
+		`"key":[1,["a]",[]],null,{"b":[2]}],`: "1,a],,,[object Object]", `"key":"k","headers":{},`: "k",
+	} {
+		operation := map[bool]string{false: "insert", true: "merge"}[row == "k"]
+		odd := `{"type":"t",` + key + `"value":{},"headers":{"operation":"` + operation + `"}}` + ",\n"
+		own, other := change("delete", row, "null"), change("delete", "other", "null")
+		if got := fold(t, odd+own+other+last); got != odd+own+last {
+			t.Errorf("after %s:\n%s", key, got)
+		}
+		for _, kind := range []string{`"u"`, `["t"]`} {
+			if odd := strings.Replace(odd, `"t"`, kind, 1); fold(t, odd+own+last) != odd+last {
+				t.Errorf("%sof another type keeps a delete", odd)
+			}
+		}
+	}
 }
 
 // A history is folded again and again. After each message, the last fold and the rest give every client what the history does.
@@ -117,8 +159,7 @@ func TestClientsGetTheStateOfTheWholeHistory(t *testing.T) {
 			text := randomMessage(r, n)
 			history += text + ",\n"
 			if rest += text + []string{",\n", " ,\n"}[r.IntN(2)]; r.IntN(6) == 0 {
-				cut := r.IntN(len(rest))
-				folded, rest = fold(t, folded, rest[:cut], rest[cut:]), ""
+				folded, rest = fold(t, folded+rest), ""
 				wantSubsequence(t, folded, history)
 			}
 			for _, c := range []client{{false, false}, {false, true}, {true, false}, {true, true}} {
@@ -161,7 +202,7 @@ func TestWhatIsKept(t *testing.T) {
 		"escapes do not matter":               {change("insert", `\ud83d\ude00\n`, "1") + change("insert", `😀\u000a`, "2"), change("insert", `😀\u000a`, "2")},
 		"many updates need little memory":     {strings.Repeat(a, 1000), a},
 	} {
-		if got := fold(t, slices.Collect(strings.Lines(test.history))...); got != test.want {
+		if got := fold(t, test.history); got != test.want {
 			t.Errorf("%s:\n%swant\n%s", name, got, test.want)
 		}
 	}
@@ -177,14 +218,9 @@ func TestLimits(t *testing.T) {
 		{Limits{len(two), 2}, two + two + two, nil},
 		{Limits{len(two) - 1, 2}, two, ErrTooLarge},
 		{Limits{len(two), 1}, two, ErrTooLarge},
-		{Limits{10, 1}, `"a message without an end`, ErrTooLarge},
+		{Limits{10, 1}, strings.Repeat("1", 100) + ",\n", ErrTooLarge},
 	} {
-		f := NewFolder(test.limits)
-		err := f.Add([]byte(test.stored))
-		if err == nil {
-			_, err = f.Fold()
-		}
-		if !errors.Is(err, test.want) {
+		if _, err := Fold(sourceOf(test.stored), test.limits); !errors.Is(err, test.want) {
 			t.Errorf("%+v: %v, want %v", test.limits, err, test.want)
 		}
 	}
@@ -210,12 +246,10 @@ func BenchmarkFold(b *testing.B) {
 		stored = append(stored, change("update", strconv.Itoa(n%1000), fmt.Sprintf(`{"id":%d,"name":"some text","n":%d}`, n%1000, n))...)
 	}
 	b.SetBytes(int64(len(stored)))
+	source := sourceOf(string(stored))
 	for b.Loop() {
-		f := NewFolder(Limits{MaxBytes, MaxFields})
-		for part := range slices.Chunk(stored, 128<<10) {
-			if err := f.Add(part); err != nil {
-				b.Fatal(err)
-			}
+		if _, err := Fold(source, Limits{MaxBytes, MaxFields}); err != nil {
+			b.Fatal(err)
 		}
 	}
 }

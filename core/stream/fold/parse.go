@@ -2,7 +2,9 @@ package fold
 
 import (
 	"bytes"
+	"encoding/json"
 	"iter"
+	"math"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -15,11 +17,11 @@ import (
 type kind uint8
 
 const (
-	kindOther     kind = iota // no State message
+	kindOther     kind = iota // no client applies it to a row that other messages have
 	kindWrite                 // insert, update or upsert
 	kindDelete                // delete
 	kindControl               // reset, snapshot-start or snapshot-end
-	kindIrregular             // has an operation, but an unknown one, or no strings as type and key
+	kindIrregular             // has an unknown operation, or a key that is no string; a client may take it for a write
 )
 
 const controlReset = "reset"
@@ -65,11 +67,12 @@ func parse(text []byte) (p parsed) {
 		}
 		return p
 	}
-	p.kind, p.namesRow = kindIrregular, rowType != nil && key != nil
-	if !isString(rowType) || !isString(key) {
+	if p.namesRow = rowType != nil && key != nil; !isString(rowType) {
 		return p
 	}
-	p.row = rowID{unquote(rowType), unquote(key)}
+	if p.kind, p.row = kindIrregular, (rowID{unquote(rowType), toString(key)}); !isString(key) {
+		return p
+	}
 	switch unquote(operation) {
 	case "insert", "update", "upsert":
 		p.kind = kindWrite
@@ -77,6 +80,50 @@ func parse(text []byte) (p parsed) {
 		p.kind = kindDelete
 	}
 	return p
+}
+
+// toString is JavaScript's String, with which StreamDB converts keys. A missing value is nil.
+func toString(value []byte) string {
+	switch {
+	case value == nil:
+		return "undefined"
+	case isString(value):
+		return unquote(value)
+	case value[0] == '{':
+		return "[object Object]"
+	case value[0] == '[':
+		return joinElements(value)
+	}
+	number, err := strconv.ParseFloat(string(value), 64)
+	switch {
+	case math.IsInf(number, 0):
+		return strings.Replace(strconv.FormatFloat(number, 'g', -1, 64), "+", "", 1) + "inity"
+	case err != nil:
+		return string(value)
+	case number == 0:
+		return "0"
+	}
+	text, _ := json.Marshal(number) // which follows ECMAScript
+	return string(text)
+}
+
+// joinElements converts an array. Nested arrays are joined by commas too, so the brackets can be ignored.
+func joinElements(array []byte) string {
+	var joined strings.Builder
+	for at := 0; at < len(array); {
+		end := at + 1
+		switch array[at] {
+		case '[', ']':
+		case ',':
+			joined.WriteByte(',')
+		default:
+			if end = message.ValueEnd(array, at); array[at] != 'n' { // null is empty here
+				joined.WriteString(toString(array[at:end]))
+			}
+		}
+		at = end
+	}
+	return joined.String()
 }
 
 // members iterates over the names and values of an object. It yields nothing for other values.

@@ -22,7 +22,7 @@ func Members(object []byte) iter.Seq[Member] {
 		}
 		for at := 1; at < len(object) && object[at] == '"'; {
 			m := Member{Start: at, Value: stringEnd(object, at) + 1}
-			if m.End = valueEnd(object, m.Value); m.End <= m.Value || !yield(m) {
+			if m.End = ValueEnd(object, m.Value); m.End <= m.Value || !yield(m) {
 				return
 			}
 			at = m.End + 1
@@ -63,8 +63,8 @@ func stringEnd(text []byte, at int) int {
 	return len(text)
 }
 
-// valueEnd returns the position after the value of a member, which begins at a position.
-func valueEnd(text []byte, at int) int {
+// ValueEnd returns the position after the value of a member or an element, which begins at a position.
+func ValueEnd(text []byte, at int) int {
 	for depth := 0; at < len(text); {
 		switch text[at] {
 		case '"':
