@@ -221,7 +221,7 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	added := int64(next.Size) - int64(old.Size)
 	coveredFrom := func(from uint64) int64 { return int64(min(next.At, s.tail)) - int64(from) }
 	first := s.begin().Position
-	if s.fork != nil && s.fork.Source.isForkCopy() { // a trim also frees the fork's private copy of its inherited bytes
+	if s.fork != nil && s.fork.Copied() { // a trim also frees the fork's private copy of its inherited bytes
 		first = s.readExtra().start.Position
 	}
 	if len(s.refs()) == 0 && (int64(next.Size) <= coveredFrom(first) || added <= coveredFrom(max(first, old.At))) {

@@ -17,7 +17,7 @@ type Fold struct {
 	Size    uint64 // of the content, at most At
 	ID      uint64 // incarnation of the internal stream; 0 if there is no content, because the first fold was too large
 
-	TooLarge bool // the next fold exceeded the limits, so there will be no other
+	TooLarge bool // the next fold exceeded the limits; below RecoveryLevel there will be no other
 }
 
 // HasContent reports whether readers can start with the fold. f may be nil.
@@ -80,7 +80,7 @@ func (c *Command) inheritedFoldFits() bool {
 	return f == nil || c.Fork != nil && f.fits() && f.Size <= room && c.First.Position <= f.At && f.At <= c.Fork.At
 }
 
-// fold applies OpFold. It replaces a stream's fold by c.Fold, marks it as the last one if c.Fold.TooLarge is set, or removes
+// fold applies OpFold. It replaces a stream's fold by c.Fold, marks it as outdated if c.Fold.TooLarge is set, or removes
 // it if c.Fold is nil. It does not renew a sliding TTL.
 func (m *Machine) fold(c *Command) Result {
 	s, err := m.writable(c.Name, c.Now)
@@ -97,7 +97,7 @@ func (m *Machine) fold(c *Command) Result {
 		err = ErrForeignOffset
 	case !s.media.json:
 		err = ErrContentType
-	case next == nil && info.NeedsFold(), next != nil && !info.Foldable():
+	case next == nil && info.NeedsFold(), next != nil && (!info.Foldable() || old.TooLarge && m.level < RecoveryLevel):
 		err = ErrStaleFold
 	case next == nil:
 		m.dropFold(s)
@@ -116,10 +116,7 @@ func (m *Machine) fold(c *Command) Result {
 
 // Foldable reports whether the stream may get a newer fold. It may not if only its snapshot has the trimmed rows.
 func (i *Info) Foldable() bool {
-	if i.Fold != nil {
-		return !i.Fold.TooLarge
-	}
-	return i.JSON && i.Inherited() == nil
+	return i.Fold.HasContent() || i.JSON && i.Inherited() == nil
 }
 
 // keepFold makes the fold in c the current one of s. The content counts as stored, but not as written.

@@ -47,6 +47,7 @@ func TestRulesOfFolds(t *testing.T) {
 	}
 	var (
 		remove   = Command{Op: OpFold}
+		upgrade  = Command{Op: OpUpgrade, FeatureVersion: RecoveryLevel}
 		tooLarge = Command{Op: OpFold, Fold: &Fold{TooLarge: true}}
 		retain   = Command{Op: OpTrim, Position: 12, Before: new(uint64(4)), Automatic: true}
 		relying  = Command{Op: OpTrim, Position: 12, Before: new(uint64(4)), Automatic: true, Fold: &Fold{}}
@@ -67,6 +68,7 @@ func TestRulesOfFolds(t *testing.T) {
 		"a trimmed one may not":              {[]Command{retain, remove}, ErrStaleFold, 9, 9},
 		"a trim that relies on it needs it":  {[]Command{remove, relying}, ErrStaleFold, 0, 0},
 		"the last fold stays":                {[]Command{tooLarge, retain, fold(12)}, ErrStaleFold, 9, 9},
+		"until feature version 5":            {[]Command{tooLarge, retain, upgrade, fold(12)}, nil, 9, 12},
 		"no retention if none was made":      {[]Command{remove, tooLarge, retain}, nil, 0, 0},
 		"a snapshot leaves it alone":         {[]Command{publish, retain, fold(12)}, nil, 9, 12},
 		"a client's trim replaces it wholly": {[]Command{publish, trim, fold(12)}, ErrStaleFold, 3, 0},

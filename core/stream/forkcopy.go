@@ -22,6 +22,9 @@ const originSeparator = "\x00"
 // Foreign reports whether the fork's source is in another bucket than the fork. name is the fork's name.
 func (f *Fork) Foreign(name Name) bool { return f.Source.Bucket() != name.Bucket() }
 
+// Copied reports whether the fork reads a private copy of its inherited bytes, which count toward its bucket.
+func (f *Fork) Copied() bool { return f.Source.isForkCopy() }
+
 // token returns the Ref with which the fork was created. OpDetach appends a suffix to f.Ref when the fork switches to
 // its private copy of the inherited bytes. token strips that suffix, so its result identifies the fork both before and
 // after the switch.

@@ -349,12 +349,17 @@ func (m *Machine) keepObject(id uint64, o object) {
 //	1  the commands and rules of release 0.2
 //	2  the commands and rules of release 0.3
 //	3  identities, temporary producers, and digests that restart after a trim
-//	4  all commands and rules of this build
-const Level = ApplicationsLevel
+//	4  the commands and rules of release 0.4
+//	5  all commands and rules of this build
+const Level = RecoveryLevel
 
 // ApplicationsLevel is the first feature version with deep paths and subscriptions in every bucket, marked appends and
 // folds.
 const ApplicationsLevel = 4
+
+// RecoveryLevel is the first feature version in which a stream that was too large to be folded can get a fold again, and in
+// which the links of subscriptions record skipped bytes.
+const RecoveryLevel = 5
 
 // checkLevel refuses the feature version of a later release.
 func checkLevel(level uint64) error { return formats.Check("the group's feature set", level, Level) }
