@@ -129,7 +129,7 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 
 // copyRanges starts a background task that plans a group's next compacted object and reads the ranges for it.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
-	term, marks := r.Term(), r.compaction.examined.marks
+	term, marks := r.Term(), r.compaction.examined.planning()
 	if !c.hasManifest { // with a manifest, objects also hold checkpoint tables, which Plan would take for unused bytes
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
@@ -157,8 +157,9 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	}, func(err error) {
 		// Record whether all readable stale objects are now without live ranges, for scrubber.awaitCopies.
 		// compaction.Plan empties stale objects first, so they all are if this plan reads none of them.
-		r.compaction.examined.clean = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
-		if err == nil && len(ranges) == 0 {
+		e := &r.compaction.examined
+		e.clean = len(e.failed) == 0 && !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
+		if err == nil && len(ranges) == 0 && !e.retry() {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
 		}
 		if err != nil || len(ranges) == 0 || r.Term() != term || c.uploads.putsBlocked(time.Now()) {
@@ -276,18 +277,23 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 }
 
 // pauseCompaction postpones a group's next compaction by c.settings.Interval. There is one exception: if err reports a
-// damaged or missing object, it excludes that object from compaction and lets the compactor retry at once.
+// damaged or missing object, it excludes that object from compaction and lets the compactor retry at once. An object that
+// fails for another reason is postponed, so that it does not stop the compaction of the others.
 func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) {
 	bad := (*unreadable)(nil)
 	switch {
 	case err == nil, ctx.Err() != nil:
-	case errors.As(err, &bad) && isLost(err):
+	case errors.As(err, &bad) && IsLost(err):
 		c.log.Error("a cold object is damaged or missing, and is not compacted", "group", r.ID(), "err", err)
 		r.compaction.examined.marks.Unreadable[bad.object] = true
 		c.kick()
 		return
 	default:
 		c.log.Warn("cold objects cannot be compacted now", "group", r.ID(), "err", err)
+		if bad != nil {
+			r.compaction.examined.postpone(bad.object)
+			r.compaction.plannedAt = time.Time{}
+		}
 	}
 	r.compaction.due = time.Now().Add(c.settings.Interval)
 }

@@ -1,6 +1,7 @@
 package cold_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
 
@@ -137,6 +139,17 @@ func testDeletedStreams(t *testing.T, pause time.Duration) {
 
 // An object that is damaged, or missing, keeps nobody from compacting the others.
 func TestCompactionGoesOnWithoutLostObjects(t *testing.T) {
+	testCompactionWithout(t, func(w *world, key string) error { return w.store.Delete(context.Background(), key) })
+}
+
+func TestCompactionGoesOnWithoutAnObjectThatIsRefused(t *testing.T) {
+	testCompactionWithout(t, func(w *world, key string) error {
+		w.disk.Inject(faultfs.Rule{Op: faultfs.OpRead, Match: key, Err: errFault})
+		return nil
+	})
+}
+
+func testCompactionWithout(t *testing.T, lose func(w *world, key string) error) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
@@ -148,7 +161,7 @@ func TestCompactionGoesOnWithoutLostObjects(t *testing.T) {
 		synctest.Wait()
 		var lost uint64
 		w.group.view(func(m *stream.Machine) { lost = m.Objects()[1] })
-		if err := w.store.Delete(t.Context(), coldobject.ID{Group: w.group.id, Object: lost}.Key()); err != nil {
+		if err := lose(w, coldobject.ID{Group: w.group.id, Object: lost}.Key()); err != nil {
 			t.Fatal(err)
 		}
 		for i := range 100 {

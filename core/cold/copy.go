@@ -63,8 +63,8 @@ type unreadable struct {
 func (e *unreadable) Error() string { return e.err.Error() }
 func (e *unreadable) Unwrap() error { return e.err }
 
-// isLost reports whether err means that data is damaged or missing, so that a retry would fail too.
-func isLost(err error) bool {
+// IsLost reports whether err means that data is damaged or missing, so that a retry would fail too.
+func IsLost(err error) bool {
 	damage := (*coldobject.CorruptionError)(nil)
 	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
@@ -152,7 +152,7 @@ func piecesInRequest(pieces []piece) int {
 // reads each half separately, recursively. It reports damage only if a single piece cannot be read.
 func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) error {
 	err := c.readPieces(ctx, object, pieces)
-	if len(pieces) == 1 || !isLost(err) {
+	if len(pieces) == 1 || !IsLost(err) {
 		return err
 	}
 	half := len(pieces) / 2

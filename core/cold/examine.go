@@ -26,8 +26,10 @@ type examined struct {
 	day   int64    // day of the last examination, in days since 1970; 0 before the first
 	left  []uint64 // objects still to examine today
 	marks compaction.Marks
-	all   bool // the next examination covers all objects, not only that day's subset
-	clean bool // the examination is done, and compaction has no readable stale object left to copy live bytes from
+	// failed are the objects whose reads have failed without proof of damage. They are left out until the other work is done.
+	failed []uint64
+	all    bool // the next examination covers all objects, not only that day's subset
+	clean  bool // the examination is done, and compaction has no readable stale object left to copy live bytes from
 }
 
 func dayOf(now time.Time) int64 { return now.Unix() / (24 * 60 * 60) }
@@ -58,6 +60,7 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 	if day == e.day && !e.all {
 		return
 	}
+	e.retry()
 	objects := append(state.Objects(), tables...)
 	slices.Sort(objects)
 	unfinished := e.left // sorted; objects left over from an earlier day stay selected
@@ -73,23 +76,46 @@ func (e *examined) begin(now time.Time, state *stream.Snapshot, tables []uint64)
 	e.marks.Stale = stale
 }
 
+// postpone leaves an object out, because it cannot be read now.
+func (e *examined) postpone(object uint64) {
+	e.failed = append(e.failed, object)
+	e.left = slices.DeleteFunc(e.left, func(other uint64) bool { return other == object })
+}
+
+// retry has the postponed objects examined again, and reports whether there are any.
+func (e *examined) retry() bool {
+	failed := len(e.failed) > 0
+	e.left, e.failed = slices.Compact(slices.Sorted(slices.Values(append(e.left, e.failed...)))), nil
+	return failed
+}
+
+// planning returns the marks for a compaction's plan, which must skip the postponed objects.
+func (e *examined) planning() compaction.Marks {
+	marks := e.marks
+	marks.Unreadable = maps.Clone(marks.Unreadable)
+	for _, object := range e.failed {
+		marks.Unreadable[object] = true
+	}
+	return marks
+}
+
 // examine starts a background task that checks the next batch of objects, and records which of them are stale. An
 // object is stale if it holds deleted or trimmed bytes, or if it holds a table that the root no longer references.
 func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	tables, from := r.tables(), source{c.store, r.ID()}
 	objects := r.compaction.examined.left[:min(len(r.compaction.examined.left), maxExamined)]
-	var stale, unreadable []uint64
+	var stale, lost []uint64
 	c.tasks.start(func() error {
 		defer l.pin.Release()
 		defer l.state.Release()
 		ctx := objstore.ReadOnce(ctx)
 		for _, object := range objects {
 			index, err := from.index(ctx, object, l.state.ObjectSize(object))
-			if err != nil && !isLost(err) {
-				return err
+			if err != nil && !IsLost(err) {
+				return &unreadable{object, err}
 			}
 			if err != nil {
-				unreadable = append(unreadable, object)
+				lost = append(lost, object)
 			} else if isStale(index, l.state, slices.Contains(tables, object)) {
 				stale = append(stale, object)
 			}
@@ -101,7 +127,7 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 			return
 		}
 		r.compaction.examined.left = r.compaction.examined.left[len(objects):]
-		for _, object := range unreadable {
+		for _, object := range lost {
 			r.compaction.examined.marks.Unreadable[object] = true
 			r.rewriteTables = r.rewriteTables || slices.Contains(tables, object)
 		}

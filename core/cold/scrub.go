@@ -278,7 +278,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
 		switch {
 		case errors.Is(err, objstore.ErrNotFound):
-		case err != nil && !isLost(err):
+		case err != nil && !IsLost(err):
 			return nil, err
 		case err != nil || isStale(index, state, true):
 			found = append(found, key)

@@ -2,6 +2,7 @@ package cold
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -35,6 +36,7 @@ type sweeper struct {
 	puts    *storeGate
 	deletes storeGate
 	scanAt  time.Time // time of the next scan for orphans
+	turn    int       // of the groups; after a failure the next sweep begins with the following one
 }
 
 // sweepState is the sweeper's state for one group.
@@ -59,10 +61,13 @@ func (s *sweeper) sweep(ctx context.Context) {
 		s.scanAt = now.Add(s.scanEvery)
 		s.resetScans()
 	}
-	for _, r := range s.replicas.all {
-		switch now := time.Now(); {
-		case ctx.Err() != nil || s.deletes.Closed(now):
+	for range s.replicas.all {
+		r := s.replicas.all[s.turn%len(s.replicas.all)]
+		if ctx.Err() != nil || s.deletes.Closed(time.Now()) {
 			return
+		}
+		s.turn++
+		switch now := time.Now(); {
 		case !r.Leads():
 			r.sweep.scanned, r.sweep.retired = false, nil
 		case r.backoff.Closed(now), s.manifest != nil && r.published == nil:
@@ -127,7 +132,7 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	default:
 		return false
 	}
-	for _, key := range r.sweep.retired.keys {
+	for i, key := range r.sweep.retired.keys {
 		if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
 			continue // another group owns the object; s.forget only drops this group's reference to it
 		}
@@ -136,7 +141,8 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 		}
 		buggify.Delay("cold: before the deletion of garbage")
 		if !s.remove(ctx, key) {
-			return true
+			r.sweep.retired.keys = r.sweep.retired.keys[:i] // the others are selected again
+			break
 		}
 		s.count.Deleted.Add(1)
 		s.reclaim(ctx)
@@ -194,8 +200,14 @@ func (s *sweeper) retire(r *replica) bool {
 	if len(keys) == 0 {
 		return false
 	}
-	r.sweep.retired = &retired{keys: keys, drained: s.reader.pins.retire(r.ID(), s.kick)}
+	r.sweep.retired = &retired{keys: shuffled(keys), drained: s.reader.pins.retire(r.ID(), s.kick)}
 	return true
+}
+
+// shuffled shuffles keys. A batch of deletions ends at the first failure, and an object that cannot be deleted must not keep others.
+func shuffled(keys []string) []string {
+	rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+	return keys
 }
 
 // deletable returns the keys of up to maxGarbage objects that may be deleted now. An object qualifies if no stream
@@ -230,7 +242,7 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 		return
 	}
 	buggify.Delay("cold: between listing orphans and releasing them")
-	for i, key := range orphans {
+	for i, key := range shuffled(orphans) {
 		switch {
 		case s.manifest != nil:
 			r.published.orphan(key, time.Now().Add(s.manifest.Grace))

@@ -6,7 +6,9 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/objstore/observed"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
@@ -92,6 +94,27 @@ func TestFailedDeleteIsTriedAgain(t *testing.T) {
 		n.flusher.Retry()
 		synctest.Wait()
 		if got := n.objects(t); len(got) != 0 || len(g.Garbage()) != 0 {
+			t.Fatalf("left: objects %x, garbage %x", got, g.Garbage())
+		}
+	})
+}
+
+func TestAnObjectThatCannotBeDeletedKeepsNoOther(t *testing.T) {
+	bubble(t, func(t *testing.T, n *node, g *fakeGroup) {
+		other := newFakeGroup(2, n.budget)
+		n.flusher.Add(other)
+		defer n.run(t)()
+		for _, each := range []*fakeGroup{g, g, other, other} {
+			fill(each, 1, 290_000)
+			synctest.Wait()
+		}
+		locked := coldobject.ID{Group: g.id, Object: n.objects(t)[0]}
+		n.disk.Inject(faultfs.Rule{Op: faultfs.OpRemove, Match: locked.Key(), Err: errFault})
+		g.delete("v1/s0")
+		other.delete("v1/s0")
+		n.flusher.Kick()
+		time.Sleep(time.Hour)
+		if got := n.objects(t); len(got) != 1 || len(g.Garbage()) != 1 {
 			t.Fatalf("left: objects %x, garbage %x", got, g.Garbage())
 		}
 	})
