@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/replication/group"
+	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -130,5 +132,32 @@ func TestAForkOfLostBytesDoesNotKeepABucket(t *testing.T) {
 		settled()
 		mustCreate(t, n, creation("aaaa/damaged", octets))
 		wantStored(t, n, "aaaa", 2, 0)
+	})
+}
+
+func TestAReleaseThatFailsKeepsNoForkPending(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		releases, activations := &interruption{op: stream.OpRelease}, &interruption{op: stream.OpActivate}
+		o := small(t, faultfs.New(), RaftWAL)
+		o.between = func(e group.Engine) group.Engine {
+			return &interrupted{Engine: &interrupted{Engine: e, interruption: releases}, interruption: activations}
+		}
+		n := open(t, o)
+		stuck, source, deleted, fork := inGroup(n, 0, "stuck"), inGroup(n, 1, "source"), inGroup(n, 2, "deleted"), inGroup(n, 2, "fork")
+		mustCreate(t, n, creation(stuck, octets))
+		mustCreate(t, n, creation(source, octets))
+		mustCreate(t, n, forking(n, deleted, stuck, stream.CurrentTail, 0))
+		releases.hold.Store(true)
+		releases.armed.Store(true)
+		activations.armed.Store(true)
+		mustDelete(t, n, deleted)
+		if _, err := n.Create(t.Context(), forking(n, fork, source, stream.CurrentTail, 0)); !errors.Is(err, store.ErrUnavailable) {
+			t.Fatalf("the interrupted fork: %v", err)
+		}
+		settled()
+		if _, err := n.Head(t.Context(), fork); err != nil {
+			t.Errorf("the fork is not completed: %v", err)
+		}
+		closeNode(t, n)
 	})
 }

@@ -13,6 +13,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -273,35 +276,55 @@ func (d *Driver) reconcile(ctx context.Context, id uint32) error {
 			pending, releases = m.PendingForks(), m.Releases()
 		}
 	})
-	for outbox, f := range releases {
-		if err := d.release(ctx, f); err != nil {
-			return err
-		}
-		if err := d.o.Proposer.Do(ctx, id, &stream.Command{Op: stream.OpSettle, Outbox: outbox}); err != nil {
-			return err
+	// A group that fails is not asked again in this round, since each attempt may wait for a timeout.
+	failed := make(map[uint32]error)
+	try := func(f *stream.Fork, step func() error) {
+		if source := d.o.Groups.GroupOf(f.Source); failed[source] == nil && g.Engine.Leads() {
+			failed[source] = step()
 		}
 	}
-	return d.drivePending(ctx, pending)
+	for outbox, f := range releases {
+		try(f, func() error {
+			if err := d.release(ctx, f); err != nil {
+				return err
+			}
+			return d.o.Proposer.Do(ctx, id, &stream.Command{Op: stream.OpSettle, Outbox: outbox})
+		})
+	}
+	copies := make(map[string][]stream.Name) // by bucket
+	for name, f := range pending {
+		if f.Foreign(name) {
+			copies[name.Bucket()] = append(copies[name.Bucket()], name)
+		} else {
+			try(f, func() error { return d.resume(ctx, name, f) })
+		}
+	}
+	return errors.Join(append(slices.Collect(maps.Values(failed)), d.copyOne(ctx, id, copies, pending))...)
 }
 
-// drivePending drives a group's pending forks. Only one of them gets a turn to copy, so that long
-// copies do not delay other work; an unfinished drive wakes the group again.
-func (d *Driver) drivePending(ctx context.Context, pending map[stream.Name]*stream.Fork) (failure error) {
-	copying := false
-	for name, f := range pending {
-		if copying && f.Foreign(name) {
-			continue
-		}
-		switch _, err := d.Drive(ctx, name, f); {
-		case errors.Is(err, stream.ErrPending):
-			copying = true
-		case errors.Is(err, store.ErrUnavailable) && f.Foreign(name): // other forks need no object store
-			copying, failure = true, err
-		case errors.Is(err, store.ErrUnavailable):
-			return err
-		case err != nil:
-			d.o.Logger.Info("interrupted fork was taken back", "stream", name, "error", err)
-		}
+// copyOne gives a turn to one of the forks that copy their source, so that long copies do not delay other work. It draws a
+// bucket first, so that a tenant with many forks gets no more turns than others.
+func (d *Driver) copyOne(ctx context.Context, group uint32, copies map[string][]stream.Name, pending map[stream.Name]*stream.Fork) error {
+	if len(copies) == 0 {
+		return nil
 	}
-	return failure
+	names := slices.Collect(maps.Values(copies))[rand.IntN(len(copies))]
+	name := names[rand.IntN(len(names))]
+	err := d.resume(ctx, name, pending[name])
+	if err == nil && (len(copies) > 1 || len(names) > 1) {
+		d.Wake(group)
+	}
+	return err
+}
+
+// resume drives a pending fork. It returns only errors after which the fork is still pending; an unfinished copy wakes the
+// group again.
+func (d *Driver) resume(ctx context.Context, name stream.Name, f *stream.Fork) error {
+	switch _, err := d.Drive(ctx, name, f); {
+	case errors.Is(err, store.ErrUnavailable):
+		return err
+	case err != nil && !errors.Is(err, stream.ErrPending):
+		d.o.Logger.Info("interrupted fork was taken back", "stream", name, "error", err)
+	}
+	return nil
 }
