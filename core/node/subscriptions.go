@@ -159,6 +159,12 @@ type subscriptionStreams struct {
 	groups *replica.Set
 	reader store.Reader
 	writer store.Writer
+	policy *buckets.Policy
+}
+
+// ReplacesTrimmed implements subscription.Streams.
+func (s subscriptionStreams) ReplacesTrimmed(info *stream.Info) bool {
+	return info.Snapshot != nil && bool(s.policy.Of(info.Name.Bucket()).Yjs) && namespace.IsDocument(info.ContentType)
 }
 
 // Tails implements subscription.Streams. Each group is confirmed once, for all of its
@@ -201,7 +207,9 @@ func tails(ctx context.Context, g *replica.Group, at []int, names []stream.Name,
 		g.View(func(m *stream.Machine) {
 			for _, i := range some {
 				var err error
-				infos[i], err = m.Stat(names[i], now)
+				if infos[i], err = m.Stat(names[i], now); err == nil {
+					infos[i].Touched = m.Touched(names[i])
+				}
 				if m.NeedsExpire(names[i], now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex) {
 					ask = append(ask, i)
 				}

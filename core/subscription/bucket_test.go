@@ -81,9 +81,9 @@ func TestNoIDReachesAnotherBucket(t *testing.T) {
 		w.metadata.SetBucket("acme", 1)
 		w.webhook(stream.SubscriptionID("acme", "s"), "*")
 		id := stream.SubscriptionID(stream.DefaultBucket, "acme s")
-		_, err := w.Describe(t.Context(), id)
+		_, err := w.Describe(w.t.Context(), id)
 		w.wantErr(err, subscription.ErrNotFound)
-		_, _, err = w.Create(t.Context(), id, base, wake.Config{Type: wake.PullWake, Pattern: "*", WakeStream: "w"})
+		_, _, err = w.Create(w.t.Context(), id, base, wake.Config{Type: wake.PullWake, Pattern: "*", WakeStream: "w"})
 		w.wantErr(err, wake.ErrInvalid)
 		w.check(w.Delete(t.Context(), id))
 		for _, q := range []subscription.Query{{Prefix: "acme "}, {Prefix: "acme"}, {Scope: []string{"acme*"}}} {
@@ -146,7 +146,7 @@ func TestARecreatedBucketHasNewKeysAndFreeIDs(t *testing.T) {
 		w.wantErr(err, keys.ErrTokenInvalid)
 		_, err = w.Keys(t.Context(), "acme")
 		w.wantErr(err, stream.ErrNoBucket)
-		_, _, err = w.Create(t.Context(), id, base, wake.Config{Type: wake.PullWake, Pattern: "*", WakeStream: "w"})
+		_, _, err = w.Create(w.t.Context(), id, base, wake.Config{Type: wake.PullWake, Pattern: "*", WakeStream: "w"})
 		w.wantErr(err, stream.ErrNoBucket)
 
 		w.metadata.SetBucket("acme", 2)
@@ -193,7 +193,7 @@ func TestABucketIsOneTenant(t *testing.T) {
 			w.metadata.SetBucket(c.bucket, 1)
 			for made := 0; ; made++ {
 				id := fmt.Sprint(made)
-				_, _, err := w.Create(t.Context(), stream.SubscriptionID(c.bucket, id), base, wake.Config{Type: wake.PullWake, Pattern: "a", WakeStream: "w"}, id)
+				_, _, err := w.Create(w.t.Context(), stream.SubscriptionID(c.bucket, id), base, wake.Config{Type: wake.PullWake, Pattern: "a", WakeStream: "w"}, id)
 				if err != nil {
 					if w.wantErr(err, subscription.ErrLimit); made != c.want {
 						t.Errorf("%s gets %d, want %d", c.bucket, made, c.want)
@@ -211,7 +211,7 @@ func TestPathsMustFitWithTheNameOfTheBucket(t *testing.T) {
 		long := strings.Repeat("a", stream.MaxNameBytes-len("acme"))
 		for _, config := range []wake.Config{{Pattern: "*", WakeStream: long}, {Streams: []string{long}, WakeStream: "w"}} {
 			config.Type = wake.PullWake
-			_, _, err := w.Create(t.Context(), stream.SubscriptionID("acme", "s"), base, config)
+			_, _, err := w.Create(w.t.Context(), stream.SubscriptionID("acme", "s"), base, config)
 			w.wantErr(err, wake.ErrInvalid)
 		}
 	})

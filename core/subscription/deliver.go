@@ -23,6 +23,9 @@ type delivery struct {
 	cancel context.CancelFunc
 	begun  bool           // the attempt and its lease have begun
 	event  *stream.Offset // end of the wake event, once it is written
+
+	repeats int   // earlier events of the same wake
+	again   int64 // when the event is written again, unless the wake is claimed; Unix milliseconds
 }
 
 // linksPerSlot is the number of links for which a delivery takes one slot: the request
@@ -37,6 +40,9 @@ func (s *scheduler) deliver(e *entry, head wake.Subscription) {
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	d := &delivery{entry: e, head: head, cancel: cancel}
+	if e.sent() == head.WakeID {
+		d.repeats = e.delivery.repeats + 1
+	}
 	e.delivery = d
 	pool, target := s.route(head)
 	size := 1
@@ -68,6 +74,7 @@ func (s *scheduler) route(head wake.Subscription) (pool *slots, target string) {
 }
 
 func (s *scheduler) delivered(d *delivery, event *stream.Offset, recorded bool) {
+	d.again = now() + wake.Reminder(d.repeats+1)
 	if d.event = event; event == nil {
 		d.entry.delivery = nil
 	}
@@ -111,7 +118,7 @@ type sent struct {
 func (m *Manager) send(ctx context.Context, d *delivery) (sent, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.options.DeliveryTimeout)
 	defer cancel()
-	current, err := m.attempt(ctx, d.head)
+	current, views, err := m.attempt(ctx, d.head, d.repeats > 0)
 	if err != nil {
 		return sent{}, err
 	}
@@ -122,25 +129,29 @@ func (m *Manager) send(ctx context.Context, d *delivery) (sent, error) {
 	if d.head.Config.Type == wake.PullWake {
 		return m.announce(ctx, current.head)
 	}
-	return m.request(ctx, current)
+	return m.request(ctx, current.head, views)
 }
 
-// attempt records the beginning of a delivery. It also links new streams, because the
-// wake may have waited for a slot or a retry.
-func (m *Manager) attempt(ctx context.Context, head wake.Subscription) (current *draft, err error) {
-	err = m.change(ctx, head.ID, func(d *draft) error {
+// attempt records the beginning of a delivery. It also links new streams and skips trimmed bytes, because the
+// wake may have waited for a slot, a retry or a worker.
+func (m *Manager) attempt(ctx context.Context, head wake.Subscription, repeated bool) (current *draft, views []wake.View, err error) {
+	err = m.change(ctx, head.ID, func(d *draft) (err error) {
 		if current = d; d.head.Phase != wake.Waking || d.head.WakeID != head.WakeID {
 			return errSuperseded
 		}
 		if d.head.Late(now()) {
 			d.set(d.head.Attempt(now()))
 		}
-		if head.Config.Type == wake.PullWake {
-			return nil // the worker's claim finds them
+		if head.Config.Type == wake.PullWake && !repeated {
+			return nil // the worker's claim does the rest
 		}
-		return m.catchUp(ctx, d)
+		if err := m.catchUp(ctx, d); err != nil {
+			return err
+		}
+		views, err = d.views(ctx, dirty{scope: linked})
+		return err
 	})
-	return current, err
+	return current, views, err
 }
 
 // conclude records the outcome of a delivery, if its wake is still the current one.
@@ -177,7 +188,7 @@ func acknowledge(ctx context.Context, d *draft, shown []wake.View) error {
 			return fmt.Errorf("acknowledge: %w", err)
 		}
 		if ok && view.Later(link) {
-			link.Stream, link.Acked = view.Stream, view.Tail()
+			link.Stream, link.Acked, link.Skipped, d.head.Since = view.Stream, view.Tail(), 0, 0
 			d.put(link)
 		}
 	}
@@ -187,8 +198,26 @@ func acknowledge(ctx context.Context, d *draft, shown []wake.View) error {
 // finish ends the current wake, and issues the next one when work is pending.
 func finish(ctx context.Context, d *draft) error {
 	d.set(d.head.Done())
+	if err := d.forgetSkipped(ctx); err != nil {
+		return err
+	}
 	views, err := d.tidy(ctx)
-	d.wakeIfPending(views)
+	if !d.wakeIfPending(views) {
+		d.head.Since = 0
+	}
+	return err
+}
+
+// forgetSkipped ends the reports of skipped bytes in streams that have nothing else. The wake has shown them, and a worker that
+// acknowledges only messages would be woken for ever.
+func (d *draft) forgetSkipped(ctx context.Context) error {
+	links, err := d.known(ctx, dirty{scope: linked})
+	for _, link := range links {
+		if link.Skipped > 0 && (wake.View{Link: link, Info: d.tails[link.Path]}).Unread() == 0 {
+			link.Skipped = 0
+			d.put(link)
+		}
+	}
 	return err
 }
 
@@ -223,16 +252,12 @@ type notification struct {
 	CallbackToken  string       `json:"callback_token"`
 }
 
-// request sends a webhook's request, with the tails as they are now.
-func (m *Manager) request(ctx context.Context, d *draft) (sent, error) {
-	views, err := d.views(ctx, dirty{scope: linked})
-	if err != nil {
-		return sent{}, err
-	}
-	if orphan, err := m.isOrphan(ctx, d.head); orphan || err != nil { // the tails may be those of a later bucket
+// request sends a webhook's request.
+func (m *Manager) request(ctx context.Context, head wake.Subscription, views []wake.View) (sent, error) {
+	if orphan, err := m.isOrphan(ctx, head); orphan || err != nil { // the tails may be those of a later bucket
 		return sent{}, cmp.Or(err, errSuperseded)
 	}
-	request, err := m.compose(ctx, d.head, views)
+	request, err := m.compose(ctx, head, views)
 	if err != nil {
 		return sent{}, err
 	}

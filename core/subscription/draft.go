@@ -43,6 +43,7 @@ type draft struct {
 	readOne bool                  // a single link was read
 	staged  map[string]*wake.Link // nil drops the link
 	changed bool
+	skipped uint64 // bytes that the staged links skip
 
 	finished finished
 
@@ -89,7 +90,11 @@ func (d *draft) batch() (stream.MetadataBatch, error) {
 	for _, path := range slices.Sorted(maps.Keys(d.staged)) {
 		set := stream.MetadataSet{Key: linkKey(d.head.ID, path)}
 		if link := d.staged[path]; link != nil {
-			set.Value = link.Encode()
+			stored := *link
+			if d.metadata.Level() < stream.RecoveryLevel { // workers then learn of them only in the wake that finds them
+				stored.Skipped = 0
+			}
+			set.Value = stored.Encode()
 		}
 		batch.Sets = append(batch.Sets, set)
 	}
@@ -196,7 +201,11 @@ func (m *Manager) commit(ctx context.Context, d *draft) error {
 	if err != nil {
 		return wrap("encode", err)
 	}
-	return wrap("commit", m.metadata.Commit(ctx, Home(d.head.ID), batch))
+	if err = m.metadata.Commit(ctx, Home(d.head.ID), batch); err == nil && d.skipped > 0 {
+		m.skipped.Add(int64(d.skipped))
+		m.options.Log.Warn("subscription skips data that was trimmed before it was acknowledged", "id", d.head.ID, "bytes", d.skipped)
+	}
+	return wrap("commit", err)
 }
 
 // link returns one link with its staged change.
@@ -323,7 +332,7 @@ func (d *draft) readTails(ctx context.Context, paths []string) error {
 }
 
 // views returns the links in the set with their streams. It stages the changes of links
-// whose streams were deleted or replaced.
+// whose streams were deleted, replaced or trimmed. No worker may have the lease, because it may have read what is trimmed now.
 func (d *draft) views(ctx context.Context, in dirty) ([]wake.View, error) {
 	links, err := d.known(ctx, in)
 	if err != nil {
@@ -336,10 +345,21 @@ func (d *draft) views(ctx context.Context, in dirty) ([]wake.View, error) {
 			return nil, err
 		}
 		if view, ok := d.view(link, info, exists); ok {
-			views = append(views, view)
+			views = append(views, d.skip(view))
 		}
 	}
 	return views, nil
+}
+
+// skip stages the move of a cursor from which the stream cannot be read any more.
+func (d *draft) skip(view wake.View) wake.View {
+	next, bytes := view.Skip()
+	if bytes == 0 || d.streams.ReplacesTrimmed(&view.Info) {
+		return view
+	}
+	d.put(next.Link)
+	d.head.Skipped, d.skipped = d.head.Skipped+bytes, d.skipped+bytes
+	return next
 }
 
 // known returns the links in the set, and reads the tails of their streams.
@@ -356,12 +376,15 @@ func (d *draft) known(ctx context.Context, in dirty) (links []wake.Link, err err
 	return links, errors.Join(err, d.readTails(ctx, paths))
 }
 
-// view does the same for one link; ok is false if it was dropped.
+// view stages the change of a link whose stream was deleted or replaced; ok is false if it was dropped.
 func (d *draft) view(link wake.Link, info stream.Info, exists bool) (view wake.View, ok bool) {
 	next, keep := link.Follow(info, exists, d.head.Config.Selects(link.Path))
 	if !keep {
 		d.drop(link.Path)
 		return view, false
+	}
+	if !exists {
+		next.Skipped = 0 // nothing could acknowledge them
 	}
 	if next != link {
 		d.put(next)

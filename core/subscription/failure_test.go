@@ -42,11 +42,11 @@ func TestAnUnclaimedWakeOutlivesItsEvent(t *testing.T) {
 				w.streams.Write("jobs/a", "x")
 				synctest.Wait()
 				c.lose(w)
-				for range 2 { // at once, and only once
+				for range 2 { // at once, and only once before the next reminder
 					if n := wakeEvents(w); n != c.events {
 						t.Errorf("%d wake events, want %d", n, c.events)
 					}
-					time.Sleep(5 * time.Minute)
+					time.Sleep(20 * time.Second)
 				}
 				w.wantFailure("")
 				if generation := w.claim("s", "worker").Generation; generation != 1 {

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"ursula/core/stream"
 )
 
@@ -130,6 +132,7 @@ type entry struct {
 
 	delivery *delivery
 	timer    *time.Timer
+	reports  *rate.Limiter // nil before the first
 }
 
 // sent returns the id of the wake that this process has sent or is sending.

@@ -53,6 +53,7 @@ type Manager struct {
 	orders   chan func(*scheduler)
 	driven   atomic.Int64 // number of the scheduler's entries
 	failed   atomic.Int64 // number of those that cannot do their work
+	skipped  atomic.Int64 // see Stats
 
 	ctx    context.Context // of all background work
 	cancel context.CancelFunc
@@ -105,6 +106,7 @@ var (
 	ErrNotFound  = errors.New("subscription not found")
 	ErrExists    = errors.New("subscription exists with a different configuration")
 	ErrLimit     = errors.New("subscription limit reached")
+	ErrTooFast   = errors.New("the subscription gets too many acks, callbacks and releases; acknowledge many messages at once")
 	ErrContended = errors.New("subscription changes too fast")
 	ErrElsewhere = errors.New("another node drives the subscription")
 )
@@ -135,12 +137,15 @@ func (m *Manager) Reload(ctx context.Context) error {
 
 // Stats counts the subscriptions that a node drives.
 type Stats struct {
-	Driven int64
-	Failed int64 // that cannot do their work
+	Driven  int64
+	Failed  int64 // that cannot do their work
+	Skipped int64 // bytes that were trimmed before they were acknowledged, since the start
 }
 
 // Stats returns the current numbers. It does not wait.
-func (m *Manager) Stats() Stats { return Stats{Driven: m.driven.Load(), Failed: m.failed.Load()} }
+func (m *Manager) Stats() Stats {
+	return Stats{Driven: m.driven.Load(), Failed: m.failed.Load(), Skipped: m.skipped.Load()}
+}
 
 // Keys returns the public keys that verify the signatures of a bucket's webhooks. Errors wrap stream.ErrNoBucket.
 func (m *Manager) Keys(ctx context.Context, bucket string) (jose.JSONWebKeySet, error) {

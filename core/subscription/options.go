@@ -42,6 +42,13 @@ const (
 	MaxWorker = 256 // bytes of a worker's name
 )
 
+// The limit of a subscription's acks, callbacks and releases, each of which is a synced write.
+const (
+	ReportsPerSecond = 200
+	ReportBurst      = 1000
+	maxReportWait    = time.Second // a worker that sends one at a time is slowed down, but never refused
+)
+
 // workers is the number of concurrent reconciliations, and of concurrent handovers.
 // They wait for commits, not for the CPU.
 const workers = 8
@@ -147,6 +154,9 @@ type Streams interface {
 	// Check returns an error that wraps stream.ErrOffset when an offset lies inside a
 	// JSON message: no reader could go on there.
 	Check(ctx context.Context, name stream.Name, offset stream.Offset) error
+
+	// ReplacesTrimmed reports whether a read of a stream's trimmed bytes gets its snapshot in their place. It does not wait.
+	ReplacesTrimmed(info *stream.Info) bool
 
 	// Append adds one JSON message to a stream, and returns the offset after it.
 	Append(ctx context.Context, name stream.Name, message []byte) (stream.Offset, error)

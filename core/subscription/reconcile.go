@@ -15,6 +15,7 @@ type job struct {
 	patterns []string
 	sent     string
 	event    *stream.Offset // end of the wake event of sent, if that was written
+	again    int64          // when that event is written again
 	dirty    dirty
 	backlog  backlog
 
@@ -78,8 +79,13 @@ func (m *Manager) stage(ctx context.Context, d *draft, j *job, o *outcome) (err 
 	if idle {
 		return examine(ctx, d, in)
 	}
-	if o.step.Do == wake.Wait && m.needsEvent(ctx, d, j) {
+	unclaimed := d.head.Phase == wake.Waking && j.event != nil && j.sent == d.head.WakeID
+	switch {
+	case o.step.Do != wake.Wait:
+	case unclaimed && j.again <= now(), m.needsEvent(ctx, d, j, unclaimed):
 		o.step = wake.Step{Do: wake.Deliver}
+	case unclaimed:
+		o.step.At = min(j.again, now()+patrol.Milliseconds())
 	}
 	return nil
 }
@@ -142,8 +148,9 @@ func examine(ctx context.Context, d *draft, in dirty) error {
 	if err != nil {
 		return err
 	}
-	if !d.wakeIfPending(views) && in.scope >= linked && d.head.Failing() {
+	if !d.wakeIfPending(views) && in.scope >= linked && (d.head.Failing() || d.head.Since != 0) {
 		d.set(d.head.Done()) // the work is gone, so no retry follows
+		d.head.Since = 0
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
@@ -116,6 +117,40 @@ type Description struct {
 	Streams []wake.Link // in the order of paths
 	KeyID   string      // of the webhook signing key in force
 	Stalled bool        // this node drives it, and cannot read its streams or commit
+	Work    *Work       // nil if its streams could not be read in time
+}
+
+// Work is what a subscription's linked streams have pending.
+type Work struct {
+	Streams int
+	Bytes   uint64
+	Since   int64 // some of it is at least so old; Unix milliseconds, 0 without work
+}
+
+// workTimeout limits the reading of tails for a Description, which must not wait for the groups of all streams.
+const workTimeout = time.Second
+
+// work sums up the pending streams. Unless a worker has the lease, it stages the skipping of trimmed bytes.
+func (d *draft) work(ctx context.Context) *Work {
+	ctx, cancel := context.WithTimeout(ctx, workTimeout)
+	defer cancel()
+	links, err := d.known(ctx, dirty{scope: linked})
+	if err != nil {
+		return nil
+	}
+	w := new(Work)
+	for _, link := range links {
+		info := d.tails[link.Path]
+		view, ok := d.view(link, info, info.Name != "")
+		if ok && d.head.Deadline == 0 {
+			view = d.skip(view)
+		}
+		if ok && view.Pending() {
+			since := cmp.Or(info.Touched, now())
+			w.Streams, w.Bytes, w.Since = w.Streams+1, w.Bytes+view.Unread(), min(since, cmp.Or(w.Since, d.head.Since, since))
+		}
+	}
+	return w
 }
 
 // Failure returns why the subscription cannot do its work, or "" if it can.
@@ -126,7 +161,7 @@ func (d Description) Failure() wake.Failure {
 	return d.Subscription.Failure()
 }
 
-// Describe returns a subscription. Errors wrap ErrNotFound.
+// Describe returns a subscription. Its skipped bytes include those that the next wake will find. Errors wrap ErrNotFound.
 func (m *Manager) Describe(ctx context.Context, id string) (Description, error) {
 	d, err := m.load(ctx, id)
 	if err != nil {
@@ -136,7 +171,8 @@ func (m *Manager) Describe(ctx context.Context, id string) (Description, error) 
 	if err != nil {
 		return Description{}, err
 	}
-	description := Description{Subscription: d.head, Streams: links}
+	work := d.work(ctx)
+	description := Description{Subscription: d.head, Streams: links, Work: work}
 	m.tell(func(s *scheduler) {
 		e := s.entries[id]
 		description.Stalled = e != nil && (e.stalled || e.unrecorded)

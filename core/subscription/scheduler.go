@@ -210,7 +210,7 @@ func (s *scheduler) begin(e *entry) {
 		s.hints.Unmute()
 		j := job{entry: e, id: e.id, patterns: e.patterns, sent: e.sent(), dirty: e.judging, backlog: e.backlog}
 		if e.delivery != nil {
-			j.event = e.delivery.event
+			j.event, j.again = e.delivery.event, e.delivery.again
 		}
 		s.background(func() func() {
 			o, err := s.reconcile(j)

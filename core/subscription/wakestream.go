@@ -11,8 +11,7 @@ import (
 
 // needsEvent reports whether the event of an unclaimed wake must be written now: because the wake stream no longer has it,
 // or because the stream was replaced by one that can take it. After an error the next patrol or retry decides.
-func (m *Manager) needsEvent(ctx context.Context, d *draft, j *job) bool {
-	written := j.event != nil && j.sent == d.head.WakeID
+func (m *Manager) needsEvent(ctx context.Context, d *draft, j *job, written bool) bool {
 	cause := d.head.Failure()
 	unusable := cause == wake.WakeStreamMissing || cause == wake.WakeStreamClosed || cause == wake.WakeStreamNotJSON
 	if d.head.Phase != wake.Waking || !written && !unusable {

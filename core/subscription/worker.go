@@ -1,12 +1,16 @@
 package subscription
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
 
+	"golang.org/x/time/rate"
+
+	"ursula/core/base/backoff"
 	"ursula/core/stream"
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/wake"
@@ -19,13 +23,14 @@ type StreamView struct {
 	Acked   string `json:"acked_offset"`
 	Tail    string `json:"tail_offset"`
 	Pending bool   `json:"has_pending"`
+	Skipped uint64 `json:"skipped_bytes,omitempty"`
 }
 
 func present(views []wake.View) []StreamView {
 	shown := make([]StreamView, 0, len(views))
 	for _, view := range views {
 		shown = append(shown, StreamView{
-			Path: view.Path, Type: view.Type(), Pending: view.Pending(),
+			Path: view.Path, Type: view.Type(), Pending: view.Pending(), Skipped: view.Skipped,
 			Acked: view.Acked.String(), Tail: view.Tail().String(),
 		})
 	}
@@ -116,15 +121,15 @@ type Ack struct {
 
 // Ack applies a pull-wake worker's acks, and extends its lease or, if it is done, ends
 // it. It returns true if another wake follows. Errors wrap ErrNotFound,
-// keys.ErrTokenInvalid, keys.ErrTokenExpired, wake.ErrFenced, wake.ErrInvalidOffset or
+// ErrTooFast, keys.ErrTokenInvalid, keys.ErrTokenExpired, wake.ErrFenced, wake.ErrInvalidOffset or
 // wake.ErrInvalid; none of them moves a cursor.
 func (m *Manager) Ack(ctx context.Context, id string, r Report) (nextWake bool, err error) {
-	return m.report(ctx, id, wake.PullWake, r)
+	return m.report(ctx, id, wake.PullWake, r, r.Done)
 }
 
 // Callback is Ack for a webhook's endpoint.
 func (m *Manager) Callback(ctx context.Context, id string, r Report) (nextWake bool, err error) {
-	return m.report(ctx, id, wake.Webhook, r)
+	return m.report(ctx, id, wake.Webhook, r, r.Done)
 }
 
 // Release ends a pull-wake worker's lease without an ack. Errors are those of
@@ -132,38 +137,81 @@ func (m *Manager) Callback(ctx context.Context, id string, r Report) (nextWake b
 func (m *Manager) Release(ctx context.Context, id string, r Report) error {
 	_, err := m.report(ctx, id, wake.PullWake, Report{
 		Token: r.Token, WakeID: r.WakeID, Generation: r.Generation, Done: true,
-	})
+	}, false)
 	return err
 }
 
-// report checks the token first: without one, nobody learns which subscriptions exist.
-func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Report) (nextWake bool, err error) {
+// errWait ends a change whose report must wait for the limit.
+var errWait = errors.New("the report waits for its turn")
+
+// report checks the token first: without one, nobody learns which subscriptions exist. Only the holder of the lease counts
+// toward the limit, with each commit that it attempts.
+func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Report, urgent bool) (nextWake bool, err error) {
 	grant, err := m.verify(ctx, id, r.Token)
 	if err != nil {
 		return false, err
 	}
-	err = m.change(ctx, id, func(d *draft) error {
-		if err := expect(d.head, kind); err != nil {
+	var wait time.Duration // for the turn that it has reserved
+	stage := func(d *draft) (err error) {
+		if err := cmp.Or(expect(d.head, kind), authorize(d.head, grant, r)); err != nil {
 			return err
 		}
-		if err := authorize(d.head, grant, r); err != nil {
-			return err
+		if wait == 0 {
+			if wait, err = m.reserveReport(id, urgent || d.head.NeedsRenewal(now())); wait > 0 || err != nil {
+				return cmp.Or(err, errWait)
+			}
 		}
-		if err := d.ack(ctx, r.Acks); err != nil {
-			return err
-		}
-		if !r.Done {
-			d.set(d.head.Renew(now()))
-			return nil
-		}
-		err := finish(ctx, d)
-		if err == nil && d.head.Phase != wake.Waking {
-			err = m.wakeForUnlinked(ctx, d)
-		}
-		nextWake = d.head.Phase == wake.Waking
+		wait = 0
+		nextWake, err = m.apply(ctx, d, r)
 		return err
+	}
+	for {
+		if err = m.change(ctx, id, stage); err != errWait {
+			return nextWake, err
+		}
+		if err := backoff.Sleep(ctx, wait); err != nil {
+			return false, err
+		}
+	}
+}
+
+// reserveReport counts a report toward its subscription's limit, and returns how long it must wait. An urgent one neither
+// waits nor is refused.
+func (m *Manager) reserveReport(id string, urgent bool) (wait time.Duration, err error) {
+	m.tell(func(s *scheduler) {
+		e := s.entries[id]
+		if e == nil { // another node drives it, and gets the following requests
+			return
+		}
+		if e.reports == nil {
+			e.reports = rate.NewLimiter(ReportsPerSecond, ReportBurst)
+		}
+		if urgent {
+			e.reports.Allow()
+			return
+		}
+		turn := e.reports.Reserve()
+		if wait = turn.Delay(); wait > maxReportWait {
+			turn.Cancel()
+			wait, err = 0, ErrTooFast
+		}
 	})
-	return nextWake, err
+	return wait, err
+}
+
+// apply stages a report, and returns true if another wake follows.
+func (m *Manager) apply(ctx context.Context, d *draft, r Report) (nextWake bool, err error) {
+	if err := d.ack(ctx, r.Acks); err != nil {
+		return false, err
+	}
+	if !r.Done {
+		d.set(d.head.Renew(now()))
+		return false, nil
+	}
+	if err = finish(ctx, d); err == nil && d.head.Phase != wake.Waking {
+		err = m.wakeForUnlinked(ctx, d)
+	}
+	return d.head.Phase == wake.Waking, err
 }
 
 // verify returns the content of a token that the subscription's bucket has issued.
@@ -244,12 +292,15 @@ func (d *draft) ackOne(ctx context.Context, path string, offset stream.Offset) e
 		err = d.streams.Check(ctx, info.Name, offset)
 	}
 	switch {
+	case errors.Is(err, stream.ErrTrimmed): // since the worker read it; the next wake skips to a message that is left
 	case errors.Is(err, stream.ErrOffset):
 		return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
 	case err != nil:
 		return err
 	}
-	d.put(acked)
+	if d.put(acked); acked.Acked != link.Acked {
+		d.head.Since = 0
+	}
 	return nil
 }
 

@@ -27,6 +27,23 @@ type subscriptionDocument struct {
 	Status         string           `json:"status"`
 	Failure        *failureDocument `json:"failure,omitempty"`
 	Description    *string          `json:"description,omitempty"`
+	Holder         string           `json:"holder,omitempty"`
+	Backlog        *backlogDocument `json:"backlog,omitempty"`
+	Skipped        uint64           `json:"skipped_bytes,omitempty"`
+}
+
+// backlogDocument is the JSON form of a subscription.Work.
+type backlogDocument struct {
+	Streams int    `json:"streams"`
+	Bytes   uint64 `json:"bytes"`
+	Since   string `json:"since,omitempty"`
+}
+
+func timestamp(milliseconds int64) string {
+	if milliseconds == 0 {
+		return ""
+	}
+	return time.UnixMilli(milliseconds).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
 // failureDocument is the JSON object that explains why a subscription has the status "failed".
@@ -57,8 +74,11 @@ func document(d subscription.Description, base string) subscriptionDocument {
 		ID: d.LocalID(), SubscriptionID: d.LocalID(), Type: d.Config.Type,
 		Pattern: optional(d.Config.Pattern), WakeStream: optional(d.Config.WakeStream),
 		Streams: linkDocuments(d.Streams), LeaseTTL: d.Config.LeaseTTL,
-		CreatedAt: time.UnixMilli(d.Created).UTC().Format("2006-01-02T15:04:05.000Z"),
-		Status:    "active", Description: optional(d.Config.Description),
+		CreatedAt: timestamp(d.Created),
+		Status:    "active", Description: optional(d.Config.Description), Holder: d.Holder, Skipped: d.Skipped,
+	}
+	if w := d.Work; w != nil {
+		doc.Backlog = &backlogDocument{w.Streams, w.Bytes, timestamp(w.Since)}
 	}
 	if failure := d.Failure(); failure != "" {
 		doc.Status, doc.Failure = "failed", &failureDocument{failure, failure.Message()}

@@ -226,6 +226,7 @@ var errorTable = problem.Access(
 	problem.On(subscription.ErrNotFound, http.StatusNotFound, "subscription-not-found"),
 	problem.On(subscription.ErrExists, http.StatusConflict, "subscription-already-exists"),
 	problem.On(subscription.ErrLimit, http.StatusTooManyRequests, "limit-exceeded"),
+	problem.On(subscription.ErrTooFast, http.StatusTooManyRequests, "too-many-requests"),
 	problem.Otherwise(http.StatusServiceUnavailable, "unavailable"),
 )
 
@@ -236,6 +237,9 @@ func (h *handler) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if held, ok := errors.AsType[*wake.HeldError](err); ok {
 		rule = problem.On(held, http.StatusConflict, "already-claimed")
 		members["current_holder"], members["generation"] = held.Holder, held.Generation
+	}
+	if rule.Err == subscription.ErrTooFast {
+		w.Header().Set("Retry-After", "1")
 	}
 	if rule.Err == nil {
 		h.options.Log.Warn("control request failed", "method", r.Method, "path", r.URL.Path, "error", err)

@@ -216,6 +216,9 @@ func (s *Streams) Check(_ context.Context, name stream.Name, offset stream.Offse
 	return nil
 }
 
+// ReplacesTrimmed implements subscription.Streams. It takes each stream with a snapshot for a Yjs document.
+func (*Streams) ReplacesTrimmed(info *stream.Info) bool { return info.Snapshot != nil }
+
 // Append implements subscription.Streams.
 func (s *Streams) Append(ctx context.Context, name stream.Name, message []byte) (stream.Offset, error) {
 	if err := s.fail("append", name.Path()); err != nil {

@@ -11,7 +11,8 @@ type Link struct {
 	Path     string
 	Explicit bool          // asked for by name, not only by the pattern
 	Stream   uint64        // incarnation that Acked belongs to; 0 until there was one
-	Acked    stream.Offset // everything before it is processed
+	Acked    stream.Offset // everything before it is processed, or skipped
+	Skipped  uint64        // bytes that were trimmed before they were processed, since the last ack
 }
 
 // Type is the link's type as clients see it.
@@ -28,9 +29,9 @@ func LinkAtTail(path string, explicit bool, info stream.Info) Link {
 }
 
 // LinkAtBase links a stream that is younger than the subscription. What a fork
-// inherited was appended elsewhere and is not pending, nor is what the stream no longer retains.
+// inherited was appended elsewhere and is not pending.
 func LinkAtBase(path string, explicit bool, info stream.Info) Link {
-	return Link{Path: path, Explicit: explicit, Stream: info.ID, Acked: info.At(max(info.Base, info.First))}
+	return Link{Path: path, Explicit: explicit, Stream: info.ID, Acked: info.At(info.Base)}
 }
 
 // Follow brings the link up to date with the stream that exists now under its
@@ -68,8 +69,20 @@ type View struct {
 // Tail is the offset after the stream's last byte.
 func (v View) Tail() stream.Offset { return v.Info.At(v.Info.Tail) }
 
-// Pending says that the stream has bytes that are not acknowledged.
-func (v View) Pending() bool { return v.Info.Tail > v.Acked.Position }
+// Pending says that the stream has bytes that are not acknowledged, or that a worker has yet to learn of skipped ones.
+func (v View) Pending() bool { return v.Unread() > 0 || v.Skipped > 0 }
+
+// Unread returns the number of bytes after the cursor.
+func (v View) Unread() uint64 { return v.Info.Tail - min(v.Acked.Position, v.Info.Tail) }
+
+// Skip moves the cursor past trimmed bytes, and returns their number.
+func (v View) Skip() (View, uint64) {
+	bytes := v.Info.First - min(v.Acked.Position, v.Info.First)
+	if bytes > 0 {
+		v.Acked, v.Skipped = v.Info.At(v.Info.First), v.Skipped+bytes
+	}
+	return v, bytes
+}
 
 // Later says that the view's tail lies beyond a link's cursor, perhaps in a later
 // incarnation of the stream: their numbers rise.
@@ -91,7 +104,7 @@ func (v View) Ack(to stream.Offset) (Link, error) {
 	case to.Position > v.Info.Tail:
 		return v.Link, fmt.Errorf("%w: %s lies beyond the tail of %q", ErrInvalidOffset, to, v.Path)
 	}
-	v.Acked = v.Info.At(to.Position)
+	v.Acked, v.Skipped = v.Info.At(to.Position), 0
 	return v.Link, nil
 }
 

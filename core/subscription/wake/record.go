@@ -22,6 +22,7 @@ const (
 	markedVersion = 2 // of a subscription with marks, which a reader must not overlook
 	bucketVersion = 3 // of a subscription outside the built-in bucket, with or without marks
 	linkVersion   = 2
+	skipVersion   = 3 // of a link with skipped bytes, whose number follows
 	blockVersion  = 1
 )
 
@@ -67,6 +68,7 @@ const (
 	linkAckedAt   = 10
 	linkAckedOfAt = 18
 	linkSize      = 26
+	skipSize      = linkSize + 8
 
 	flagExplicit = 1 << 0
 )
@@ -81,18 +83,25 @@ func (l Link) Encode() []byte {
 	binary.BigEndian.PutUint64(record[linkStreamAt:], l.Stream)
 	binary.BigEndian.PutUint64(record[linkAckedAt:], l.Acked.Position)
 	binary.BigEndian.PutUint64(record[linkAckedOfAt:], l.Acked.Incarnation)
+	if l.Skipped > 0 {
+		record[linkVersionAt] = skipVersion
+		record = binary.BigEndian.AppendUint64(record, l.Skipped)
+	}
 	return record
 }
 
 // DecodeLink reads what Link.Encode wrote. Errors wrap ErrRecord.
 func DecodeLink(path string, record []byte) (Link, error) {
-	if err := checkNewer(record, linkVersion); err != nil {
+	if err := checkNewer(record, skipVersion); err != nil {
 		return Link{}, fmt.Errorf("link of %q: %w", path, err)
 	}
-	if len(record) != linkSize {
+	want, skipped := byte(linkVersion), uint64(0)
+	if len(record) == skipSize {
+		want, skipped = skipVersion, binary.BigEndian.Uint64(record[linkSize:])
+	} else if len(record) != linkSize {
 		return Link{}, fmt.Errorf("%w: link of %q has %d bytes", ErrRecord, path, len(record))
 	}
-	if version := record[linkVersionAt]; version != linkVersion {
+	if version := record[linkVersionAt]; version != want {
 		return Link{}, fmt.Errorf("%w: link of %q has version %d", ErrRecord, path, version)
 	}
 	if flags := record[linkFlagsAt]; flags&^flagExplicit != 0 {
@@ -100,6 +109,7 @@ func DecodeLink(path string, record []byte) (Link, error) {
 	}
 	return Link{
 		Path:     path,
+		Skipped:  skipped,
 		Explicit: record[linkFlagsAt]&flagExplicit != 0,
 		Stream:   binary.BigEndian.Uint64(record[linkStreamAt:]),
 		Acked: stream.Offset{

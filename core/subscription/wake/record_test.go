@@ -116,6 +116,17 @@ func TestGoldenLink(t *testing.T) {
 	}
 }
 
+func TestGoldenLinkWithSkippedBytes(t *testing.T) {
+	link := wake.Link{Path: "events/a", Stream: 12, Acked: stream.Offset{Position: 300, Incarnation: 12}, Skipped: 258}
+	record := link.Encode()
+	if got, want := hex.EncodeToString(record)+"\n", golden(t, "link.v3.hex"); got != want {
+		t.Errorf("record\n%swant\n%s", got, want)
+	}
+	if back, err := wake.DecodeLink("events/a", record); err != nil || back != link {
+		t.Errorf("decoded %+v, %v", back, err)
+	}
+}
+
 func TestDecodeRefuses(t *testing.T) {
 	for _, record := range []string{"", "{", "[]", "{}", `{"v":2}`, `{"v":3,"blocks":1}`, `{"v":1,"links":"x","acked":-1}`} {
 		if _, err := wake.DecodeSubscription([]byte(record)); !errors.Is(err, wake.ErrRecord) {

@@ -18,6 +18,7 @@
 package wake
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -62,6 +63,9 @@ type Subscription struct {
 	Attempts    int   `json:"failed_attempts,omitempty"` // in a row
 	NextAttempt int64 `json:"next_attempt_at,omitempty"`
 
+	Since   int64  `json:"pending_since,omitempty"` // the first wake since a cursor was last acknowledged
+	Skipped uint64 `json:"skipped_bytes,omitempty"` // in all streams, ever
+
 	Cause Failure `json:"cause,omitempty"` // why the last wake event was not written
 }
 
@@ -101,6 +105,7 @@ func (s Subscription) Wake(now int64, wakeID, trigger string) Subscription {
 	s = s.rest()
 	s.Phase, s.WakeID, s.Trigger = Waking, wakeID, trigger
 	s.Generation++
+	s.Since = cmp.Or(s.Since, now)
 	return s.Attempt(now)
 }
 
@@ -157,6 +162,9 @@ func (s Subscription) Renew(now int64) Subscription {
 	s.Phase, s.Deadline = Leased, now+s.Config.LeaseTTL
 	return s
 }
+
+// NeedsRenewal reports whether a quarter of the lease has passed.
+func (s Subscription) NeedsRenewal(now int64) bool { return s.Deadline-now <= s.Config.LeaseTTL*3/4 }
 
 // Done ends the wake and forgets earlier failures.
 func (s Subscription) Done() Subscription {
@@ -220,6 +228,11 @@ func (s Subscription) Next(now int64, inFlight bool) Step {
 func Backoff(failed int, draw float64) int64 {
 	schedule := backoff.Schedule{First: time.Second, Longest: time.Minute}
 	return backoff.Jitter(schedule.Pause(failed), draw).Milliseconds()
+}
+
+// Reminder is the delay in milliseconds before the event of an unclaimed wake is written again, after it was written so often.
+func Reminder(written int) int64 {
+	return backoff.Schedule{First: 30 * time.Second, Longest: time.Hour}.Pause(written).Milliseconds()
 }
 
 // Refusals. Each is a response of the protocol, never a failure of the server.
