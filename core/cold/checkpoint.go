@@ -72,7 +72,7 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
 		// If an earlier table is unreadable, the next checkpoint must write all entries anew.
-		r.rewriteTables = r.rewriteTables || isLost(err) || errors.Is(err, manifest.ErrDamaged)
+		r.rewriteTables = r.rewriteTables || IsLost(err) || errors.Is(err, manifest.ErrDamaged)
 		return false
 	}
 	next := manifest.Root{

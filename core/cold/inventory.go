@@ -71,7 +71,7 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 		return missing, err
 	}
 	needed, err := NeededBy(ctx, v.objects, root)
-	if isLost(err) {
+	if IsLost(err) {
 		return own, nil
 	}
 	if err != nil {

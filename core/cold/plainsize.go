@@ -31,7 +31,7 @@ func (p *plainSizes) lookup(ctx context.Context, from source, stored func(object
 			}
 			var err error
 			if size, err = coldobject.PlainSize(ctx, from.of(object), from.id(object), stored(object)); err != nil {
-				failing = !isLost(err)
+				failing = !IsLost(err)
 				return stored(object)
 			}
 		}

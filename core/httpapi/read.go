@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -266,11 +267,17 @@ func (q *query) relative() bool { return q.earliest() || q.records.by == fromTai
 //   - The read is from offset -1, and the stream has a snapshot. The snapshot replaces the trimmed data, so the client
 //     should not skip it. The error response points the client to the snapshot.
 //
-// serve gets nil on the first attempt, and the stream's current state on retries. If serve returns an error, it must
+// It also retries once after store.ErrFoldLost.
+//
+// serve gets the stream's current state after a trim, and otherwise nil. If serve returns an error, it must
 // not have written a response.
 func (h *readHandler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
 	var first stream.Offset
-	for err := serve(nil); ; {
+	err := serve(nil)
+	if errors.Is(err, store.ErrFoldLost) {
+		err = serve(nil)
+	}
+	for {
 		if !isTrimmed(err) || !q.relative() {
 			return err
 		}

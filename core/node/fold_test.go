@@ -165,7 +165,7 @@ func TestRetentionKeepsLiveRows(t *testing.T) {
 		}
 
 		configure(t, n, `{"compact_state":null}`)
-		mustAppend(t, n, addition("docs/small", jsonType, []byte(rows(0, 10, 1))))
+		mustAppend(t, n, addition("docs/small", jsonType, []byte(strings.Repeat(rows(0, 10, 1), 4))))
 		retentionPass()
 		if info := wantStart(t, n, "docs/small", rows(10, 30, 0)+rows(0, 10, 1)); info.Tail-info.First > 190 {
 			t.Errorf("without the setting, %d bytes are retained", info.Tail-info.First)

@@ -232,7 +232,7 @@ func (n *Node) wireStreams() {
 	admitter := &admitter{proposer: n.proposer, memory: n.memory, expiry: n.expiry}
 	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
 	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter}
-	n.Reader, n.Seeker, n.Writer = folded.Reader{Reader: n.reader}, n.reader, n.writer
+	n.Reader, n.Seeker, n.Writer = folded.NewReader(n.reader), n.reader, n.writer
 }
 
 func (n *Node) wireBuckets(nodeID string) {
@@ -251,9 +251,10 @@ func (n *Node) wireBuckets(nodeID string) {
 		n.buckets = local
 	}
 	n.folder = buckets.NewFolder(buckets.FolderOptions{
-		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Pages: n.reader.Pages, Memory: n.memory, Pacer: o.Pacer,
+		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Streams: n.reader, Memory: n.memory, Pacer: o.Pacer,
 		MaxBytes: int(o.Budgets.Fold), Outdated: n.store.outdated, Logger: o.Logger,
 	})
+	n.store.Audit.Lost = n.folder.SetLost
 	n.retention = buckets.Retention{
 		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Folder: n.folder, Trim: n.writer.trim,
 		Outdated: n.store.outdated, Logger: o.Logger,
@@ -443,5 +444,5 @@ func (n *Node) Metadata() subscription.Metadata {
 
 // Streams returns the streams as subscriptions see them.
 func (n *Node) Streams() subscription.Streams {
-	return subscriptionStreams{groups: n.groups, reader: n.reader, writer: n.writer}
+	return subscriptionStreams{groups: n.groups, reader: n.reader, writer: n.writer, policy: n.policy}
 }

@@ -82,8 +82,8 @@ func TestNothingIsCutByOldSettings(t *testing.T) {
 		for range 10 {
 			mustAppend(t, n, addition("docs/a", octets, make([]byte, 100)))
 		}
-		if err := n.retention.TrimBucket(t.Context(), n.group("docs/a"), "docs", namespace.Settings{KeepBytes: 100}); err != nil {
-			t.Error(err)
+		if !n.retention.Turn(t.Context(), "docs", namespace.Settings{KeepBytes: 100}, new(buckets.Pass)) {
+			t.Error("the pass is incomplete")
 		}
 		if info, err := n.Head(t.Context(), "docs/a"); err != nil || info.First != 0 {
 			t.Errorf("it begins at %d: %v", info.First, err)

@@ -10,12 +10,12 @@ import (
 // Join returns a page of info that has the bytes of head, a page of another stream, with shift added to their positions. It
 // ends at next. After the end of that stream it goes on with rest, which may be nil if the page ends before.
 //
-// Neither page may have been advanced. The result releases both with itself.
-func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64) *Page {
+// Neither page may have been advanced. The result releases both with itself. It returns the errors of head as explain changes them.
+func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64, explain func(error) error) *Page {
 	from := shift + head.From
 	return &Page{
 		Info: info, From: from, Next: next, AtTail: next == info.Tail,
-		rest: joined{head, rest, shift}, at: from, behind: head.behind,
+		rest: joined{head, rest, shift, explain}, at: from, behind: head.behind,
 	}
 }
 
@@ -23,12 +23,17 @@ func Join(info stream.Info, head *Page, shift uint64, rest *Page, next uint64) *
 type joined struct {
 	head, rest *Page
 	shift      uint64
+	explain    func(error) error
 }
 
 // Fetch implements Source.
 func (j joined) Fetch(ctx context.Context, from, to uint64) (Piece, error) {
 	if end := j.shift + j.head.Info.Tail; from < end {
-		return j.head.fetch(ctx, from-j.shift, min(to, end)-j.shift)
+		piece, err := j.head.fetch(ctx, from-j.shift, min(to, end)-j.shift)
+		if err != nil {
+			err = j.explain(err)
+		}
+		return piece, err
 	}
 	return j.rest.fetch(ctx, from, to)
 }

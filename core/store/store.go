@@ -22,6 +22,9 @@ var (
 	ErrTooManyRequests = errors.New("too many requests")
 	// ErrNoSeqRange refuses a range of sequence numbers during an upgrade, as the older members do.
 	ErrNoSeqRange = errors.New("some members of the cluster do not support Producer-Seq-Range yet")
+	// ErrFoldLost means that a read has failed on a fold that the stream's history can replace. Repeated, it gets the history. The
+	// error wraps ErrUnavailable.
+	ErrFoldLost = fmt.Errorf("%w: the stream's fold is damaged; repeat the request to get its history", ErrUnavailable)
 	// ErrElsewhere means that another server can answer. It wraps ErrUnavailable.
 	ErrElsewhere = fmt.Errorf("%w here: another server has to answer", ErrUnavailable)
 )

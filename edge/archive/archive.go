@@ -43,6 +43,7 @@ type Reader struct {
 	entries    *manifest.Reader
 	objects    *cold.Reader
 	store      manifest.Identity
+	folds      folded.Reader
 }
 
 var _ store.Reader = (*Reader)(nil)
@@ -61,6 +62,7 @@ func Open(ctx context.Context, o Options) (*Reader, error) {
 		options: o, heartbeats: newHeartbeats(o.Roots, id.Store, cmp.Or(o.HeartbeatEvery, manifest.HeartbeatEvery)), objects: cold.NewReader(o.Objects, 0),
 		entries: manifest.NewReader(o.Roots, o.Objects, id), store: id,
 	}
+	r.folds = folded.NewReader(written{r})
 	return r, nil
 }
 
@@ -82,7 +84,7 @@ func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error
 // store.ErrUnavailable: what follows the last checkpoint of an open stream, and a name that may have
 // been made since.
 func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
-	return folded.Reader{Reader: written{r}}.Read(ctx, name, request)
+	return r.folds.Read(ctx, name, request)
 }
 
 // written is a Reader without folds.

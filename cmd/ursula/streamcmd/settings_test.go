@@ -29,7 +29,7 @@ func (s sameSettings) Find(context.Context, stream.Name) (namespace.Settings, er
 func newConfigured(t *testing.T, settings sameSettings) *trimming {
 	store := httpapitest.New()
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: store, Reader: folded.Reader{Reader: store}, Tails: store, Records: store, Buckets: store.Buckets(),
+		Access: access.AllowAll{}, Writer: store, Reader: folded.NewReader(store), Tails: store, Records: store, Buckets: store.Buckets(),
 		Settings: settings,
 	}))
 	t.Cleanup(server.Close)

@@ -51,7 +51,7 @@ type Groups interface {
 	TakeDamage() []cold.Damage
 }
 
-// Options configure an audit. All fields except Roots and CatchUp are required.
+// Options configure an audit. All fields except Roots, CatchUp and Lost are required.
 type Options struct {
 	Groups  Groups
 	Objects objstore.Store       // the store that reads use
@@ -60,6 +60,8 @@ type Options struct {
 	Log     *slog.Logger
 	// CatchUp waits until the replicas that refer to an object are up to date.
 	CatchUp func(ctx context.Context, key string) error
+	// Lost is told after each check which cold objects are confirmed to be lost. It must not block.
+	Lost func(map[coldobject.ID]bool)
 }
 
 // Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged. The zero value is
@@ -144,7 +146,21 @@ func (a *Auditor) Run(ctx context.Context, o Options) {
 			c.recheckObjects(ctx)
 			c.checkRoots(ctx)
 		}
+		if o.Lost != nil {
+			o.Lost(a.lostIDs())
+		}
 	}
+}
+
+func (a *Auditor) lostIDs() (ids map[coldobject.ID]bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for key := range a.objects {
+		if id, ok := coldobject.ParseKey(key); ok {
+			set(&ids, id, true)
+		}
+	}
+	return ids
 }
 
 func set[K comparable, V any](m *map[K]V, key K, value V) {

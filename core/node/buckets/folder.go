@@ -4,18 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
+	"time"
 
-	"ursula/core/base/buggify"
-	"ursula/core/base/invariants"
-	"ursula/core/base/iolock"
 	"ursula/core/base/lru"
 	"ursula/core/base/pacer"
+	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
-	"ursula/core/store/page"
+	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/core/stream/fold"
 )
@@ -24,8 +24,8 @@ const (
 	// minUnfolded is the fewest bytes after a fold that are worth another one. A stream's first fold also needs a change
 	// message that begins within so many bytes.
 	minUnfolded = 4 << 10
-	// foldTurn is about the most new bytes in one fold, so that a long history keeps no other stream waiting.
-	foldTurn = 64 << 20
+	// catchUpAfter is the age of a fold from which retention advances it, however little was appended since.
+	catchUpAfter = 23 * time.Hour
 	// maxPlain is how many streams the Folder remembers to be no State streams.
 	maxPlain = 1 << 14
 )
@@ -35,10 +35,9 @@ type FolderOptions struct {
 	Groups   *replica.Set
 	Proposer Proposer
 	Policy   *Policy
-	// Pages returns a reader of byte ranges that renews no TTL.
-	Pages  func() page.Reader
-	Memory fork.Memory
-	Pacer  *pacer.Pacer
+	Streams  fork.Streams
+	Memory   fork.Memory
+	Pacer    *pacer.Pacer
 	// MaxBytes is the largest fold that this node has the memory to compute. 0 means fold.MaxBytes.
 	MaxBytes int
 	// Outdated is told of a stream whose start readers of the object store must no longer take from there.
@@ -49,13 +48,18 @@ type FolderOptions struct {
 // Folder compacts the State streams of buckets with the setting compact_state, in the groups that this node leads. Its methods
 // may be called concurrently.
 type Folder struct {
-	o      FolderOptions
-	limits fold.Limits
-	busy   iolock.Mutex // one fold at a time bounds the memory
-	plain  *lru.Cache[plainStart, one]
+	foldWriter
+	plain *lru.Cache[plainStart, one]
+
+	// Each queue computes one fold at a time, which bounds the memory. A stream is in the slow one if its last attempt was too
+	// large: the next must read all that follows the fold, which may take minutes.
+	quick, slow *foldQueue
 
 	wanted  atomic.Pointer[map[string]bool] // foldLoop.buckets; nil while no bucket has the setting
 	written writtenStreams
+
+	lost   atomic.Pointer[map[coldobject.ID]bool] // missing and damaged objects
+	losses atomic.Int64                           // rises when one is added
 }
 
 // plainStart is the beginning of a stream that has no change message there.
@@ -73,204 +77,221 @@ func (one) Memory() int { return 1 }
 // NewFolder returns a Folder. Its background work starts with Run.
 func NewFolder(o FolderOptions) *Folder {
 	o.MaxBytes = cmp.Or(o.MaxBytes, fold.MaxBytes)
-	return &Folder{o: o, limits: fold.Limits{Bytes: o.MaxBytes, Fields: o.MaxBytes / (fold.MaxBytes / fold.MaxFields)}, plain: lru.New[plainStart, one](maxPlain)}
+	f := &Folder{
+		foldWriter: foldWriter{o, newFoldPauses(o.Policy, o.Logger)},
+		plain:      lru.New[plainStart, one](maxPlain), quick: newFoldQueue(), slow: newFoldQueue(),
+	}
+	f.lost.Store(new(map[coldobject.ID]bool))
+	return f
+}
+
+// SetLost is told which cold objects are missing or damaged. It does not block, and its calls must not overlap.
+func (f *Folder) SetLost(objects map[coldobject.ID]bool) {
+	before := *f.lost.Swap(&objects)
+	for id := range objects {
+		if !before[id] {
+			f.losses.Add(1)
+		}
+	}
+}
+
+// isLost reports whether a stream's fold has bytes in a lost object.
+func (f *Folder) isLost(g *replica.Group, info *stream.Info) bool {
+	lost := *f.lost.Load()
+	if len(lost) == 0 || !info.Fold.HasContent() || g.Fetch(info.Name.Fold()) != nil {
+		return false
+	}
+	var plan stream.Plan
+	g.View(func(m *stream.Machine) { plan, _ = m.ColdPlan(info.Name.Fold(), info.Fold.ID, 0, info.Fold.Size) })
+	return slices.ContainsFunc(plan.Spans, func(s stream.Span) bool { return lost[coldobject.Of(g.ID, s.Cold.Object)] })
+}
+
+// unfolded returns the position at which a stream's fold ends, and its size.
+func unfolded(info *stream.Info) (from, size uint64) {
+	if f := info.Fold; f.HasContent() {
+		return f.At, f.Size
+	}
+	return info.First, 0
+}
+
+// foldable is stream.Info.Foldable by the rules of the cluster's feature version.
+func (f *Folder) foldable(info *stream.Info) bool {
+	return info.Foldable() && (info.Fold == nil || !info.Fold.TooLarge || f.o.Groups.Level() >= stream.RecoveryLevel)
 }
 
 // due reports whether a stream needs a new fold. It does when a new reader gets more bytes after the fold than in it. So a
 // reader gets at most twice the fold, and all folds together are at most twice the bytes that were appended.
-func due(info *stream.Info) bool {
-	from, size := info.First, uint64(0)
-	if f := info.Fold; f != nil {
-		from, size = f.At, f.Size
+func (f *Folder) due(info *stream.Info) bool {
+	if _, plain := f.plain.Get(plainStart{info.Name, info.ID, info.First}); plain && info.Fold == nil {
+		return false
 	}
-	return info.Foldable() && info.Tail-from >= max(size, minUnfolded)
+	from, size := unfolded(info)
+	return f.foldable(info) && (info.Tail-from >= max(size, minUnfolded) || info.Fold != nil && info.Fold.TooLarge)
+}
+
+// dueForTrim reports whether a stream needs a new fold so that it can be trimmed up to a position. Retention accepts the
+// same write amplification as due, and one more fold a day.
+func (f *Folder) dueForTrim(g *replica.Group, info *stream.Info, before uint64) bool {
+	from, size := unfolded(info)
+	if from >= before || !f.foldable(info) {
+		return false
+	}
+	if info.Tail-from >= size {
+		return true
+	}
+	content, err := stat(g, info.Name.Fold())
+	return err == nil && (time.Duration(g.Now()-content.Created)*time.Millisecond).Abs() >= catchUpAfter
 }
 
 // unwanted reports whether a stream has a fold that neither its bucket asks for nor its rows need.
-func unwanted(info *stream.Info, setting bool) bool {
-	return !setting && info.Fold != nil && !info.NeedsFold()
+func unwanted(info *stream.Info, s namespace.Settings) bool {
+	return !bool(s.CompactState) && info.Fold != nil && !info.NeedsFold()
 }
 
-// update gives a stream the fold that its bucket's setting asks for, and records that in info.
-func (f *Folder) update(ctx context.Context, g *replica.Group, info *stream.Info, setting bool) error {
-	if unwanted(info, setting) {
-		return f.propose(ctx, g, info, nil, nil)
+// hasWork reports whether update would change a stream's fold. Any replica replaces a lost one, since the leader may not know.
+func (f *Folder) hasWork(g *replica.Group, info *stream.Info) bool {
+	s := f.o.Policy.Of(info.Name.Bucket())
+	return g.Engine.Leads() && (unwanted(info, s) || bool(s.CompactState) && f.due(info)) || !info.NeedsFold() && f.isLost(g, info)
+}
+
+// trimRequest is a trim by a bucket's settings.
+type trimRequest struct {
+	id       uint64 // of the stream
+	before   uint64
+	settings namespace.Settings
+	trim     func(ctx context.Context, g *replica.Group, info *stream.Info, before uint64) error
+}
+
+// upTo trims a stream as far as its fold allows.
+func (t *trimRequest) upTo(ctx context.Context, g *replica.Group, info *stream.Info) error {
+	before := t.before
+	if info.Fold != nil {
+		before = min(before, info.Fold.At)
 	}
-	if !setting || !due(info) {
+	if before <= info.First {
 		return nil
 	}
-	if start := (plainStart{info.Name, info.ID, info.First}); info.Fold == nil {
-		if _, plain := f.plain.Get(start); plain {
-			return nil
+	return t.trim(ctx, g, info, before)
+}
+
+var errRowsLost = errors.New("the fold is lost, and has the only copy of trimmed rows; the rest of the stream is kept")
+
+// trim trims a stream as far as that loses no row. What needs work on its fold first is done later, so that retention never waits
+// for that.
+func (f *Folder) trim(ctx context.Context, g *replica.Group, info *stream.Info, t *trimRequest) error {
+	switch {
+	case info.Fold == nil && (!bool(t.settings.CompactState) || !info.Foldable()):
+	case !info.NeedsFold():
+		f.enqueue(foldJob{info.Name, t})
+		return nil
+	case f.isLost(g, info):
+		return errRowsLost
+	case f.dueForTrim(g, info, t.before):
+		defer f.enqueue(foldJob{info.Name, t})
+	}
+	return t.upTo(ctx, g, info)
+}
+
+// enqueue reports false if the bucket has too many jobs.
+func (f *Folder) enqueue(job foldJob) bool {
+	if f.pauses.isSlow(job.name) {
+		return f.slow.add(job)
+	}
+	return f.quick.add(job)
+}
+
+// work does the jobs of a queue until ctx ends.
+func (f *Folder) work(ctx context.Context, q *foldQueue) {
+	q.run(ctx, func(job foldJob) {
+		g := f.o.Groups.Get(f.o.Groups.CurrentGroup(job.name))
+		if g == nil {
+			return
 		}
+		switch err := f.do(ctx, g, job); {
+		case err == nil, errors.Is(err, errPaused), ctx.Err() != nil:
+		case errors.Is(err, errNeedsAll) && f.pauses.isSlow(job.name) && f.slow.add(job):
+		case changedMeanwhile(err):
+			f.written.add(job.name)
+		default:
+			f.pauses.fail(job.name, err)
+		}
+	})
+}
+
+func (f *Folder) do(ctx context.Context, g *replica.Group, job foldJob) error {
+	if err := g.Confirm(ctx); err != nil {
+		return err
+	}
+	info, err := stat(g, job.name)
+	defer func(before *stream.Fold) {
+		if info.Fold != before { // it may need a further one
+			f.written.add(job.name)
+		}
+	}(info.Fold)
+	switch t := job.trim; {
+	case err != nil:
+		return err
+	case t != nil && t.id == info.ID && t.settings == f.o.Policy.Of(job.name.Bucket()) && g.Engine.Leads():
+		return f.prepareTrim(ctx, g, &info, t)
+	case !f.hasWork(g, &info):
+		return nil
+	}
+	return f.update(ctx, g, &info)
+}
+
+// update gives a stream the fold that its bucket's setting asks for.
+func (f *Folder) update(ctx context.Context, g *replica.Group, info *stream.Info) error {
+	if unwanted(info, f.o.Policy.Of(info.Name.Bucket())) {
+		return f.propose(ctx, g, info, nil, nil)
+	}
+	if f.pauses.holds(info, 0) {
+		return errPaused
+	}
+	if info.Fold == nil {
 		if state, err := f.hasChange(ctx, info, info.First+minUnfolded); err != nil {
 			return err
 		} else if !state {
-			f.plain.Add(start, one{})
+			f.plain.Add(plainStart{info.Name, info.ID, info.First}, one{})
 			return nil
 		}
 	}
-	return f.advance(ctx, g, info)
+	return f.advance(ctx, g, info, f.isLost(g, info), 0)
 }
 
-// BeforeTrim prepares a stream for a trim up to a position, and returns how far it may be trimmed without losing a row. It
-// records a change of the fold in info.
-func (f *Folder) BeforeTrim(ctx context.Context, g *replica.Group, info *stream.Info, setting bool, before uint64) (uint64, error) {
+// prepareTrim gives a stream the fold that a trim needs, and then trims it.
+func (f *Folder) prepareTrim(ctx context.Context, g *replica.Group, info *stream.Info, t *trimRequest) (err error) {
+	lost, state := f.isLost(g, info), true
 	switch {
-	case unwanted(info, setting):
-		return before, f.propose(ctx, g, info, nil, nil)
-	case info.Fold != nil:
-	case !setting || !info.Foldable():
-		return before, nil
-	default:
-		if state, err := f.hasChange(ctx, info, before); err != nil || !state {
-			return before, err
+	case unwanted(info, t.settings):
+		state, err = false, f.propose(ctx, g, info, nil, nil)
+	case info.Fold == nil && (!bool(t.settings.CompactState) || !info.Foldable()):
+		state = false
+	case info.Fold == nil:
+		state, err = f.hasChange(ctx, info, t.before)
+	case info.Fold.HasContent() && !info.NeedsFold() && !lost: // the first trim makes it the only copy of some rows
+		if err = f.verify(ctx, info); cold.IsLost(err) {
+			lost, err = true, nil
 		}
-	}
-	for info.Foldable() && (info.Fold == nil || info.Fold.At < before) {
-		if err := f.advance(ctx, g, info); err != nil {
-			return 0, err
-		}
-	}
-	if info.Fold == nil { // a client has trimmed the stream meanwhile
-		return 0, stream.ErrStaleFold
-	}
-	return min(before, info.Fold.At), nil
-}
-
-// hasChange reports whether a change message begins in the retained bytes before a position. It takes a message that is too
-// large for any fold for one.
-func (f *Folder) hasChange(ctx context.Context, info *stream.Info, before uint64) (found bool, err error) {
-	f.busy.Lock()
-	defer f.busy.Unlock()
-	var rest []byte
-	_, err = f.read(ctx, page.Range{Name: info.Name, ID: info.ID, From: info.First, To: info.Tail}, before, func(part []byte) bool {
-		whole := stream.CutJSON(part)
-		if whole > 0 {
-			found, rest = fold.HasChange(append(rest, part[:whole]...)), rest[:0]
-		}
-		rest = append(rest, part[whole:]...)
-		found = found || len(rest) > fold.MaxBytes
-		return !found
-	})
-	return found, err
-}
-
-// advance folds the next bytes of a stream into its fold, or records that the result is too large.
-func (f *Folder) advance(ctx context.Context, g *replica.Group, info *stream.Info) error {
-	f.busy.Lock()
-	defer f.busy.Unlock()
-	if changed, err := refresh(g, info); changed || err != nil { // while this call waited
-		return err
-	}
-	next, content, err := f.next(ctx, info)
-	if errors.Is(err, fold.ErrTooLarge) && f.o.MaxBytes < fold.MaxBytes { // not recorded: a larger node can go on
-		return fmt.Errorf("this node has memory for folds of up to %d MiB: %w", f.o.MaxBytes>>20, err)
-	}
-	if errors.Is(err, fold.ErrTooLarge) {
-		f.o.Logger.Warn("a State stream is too large to be compacted further, and retention stops at its fold", "stream", info.Name)
-		return f.propose(ctx, g, info, &stream.Fold{TooLarge: true}, nil)
 	}
 	if err != nil {
 		return err
 	}
-	if err := f.o.Memory.Reserve(int64(len(content))); err != nil {
+	if state && (lost || f.dueForTrim(g, info, t.before)) {
+		err = f.advance(ctx, g, info, lost, freedBy(info, t.before))
+	}
+	if lost && err != nil || state && info.Fold == nil || errors.Is(err, errRowsLost) {
 		return err
 	}
-	defer f.o.Memory.Release(int64(len(content)))
-	buggify.Delay("buckets: between folding a stream and proposing the fold")
-	return f.propose(ctx, g, info, &next, content)
+	return cmp.Or(err, t.upTo(ctx, g, info))
 }
 
-// next computes a stream's next fold.
-func (f *Folder) next(ctx context.Context, info *stream.Info) (next stream.Fold, content []byte, err error) {
-	folder, from, records := fold.NewFolder(f.limits), info.First, info.FirstRecord
-	unfolded := info.Tail - from
-	if info.Fold != nil {
-		unfolded = info.Tail - info.Fold.At
+// freedBy returns how many of a stream's own bytes precede a position. A fork in its source's bucket owns no inherited ones.
+func freedBy(info *stream.Info, before uint64) int64 {
+	from := info.First
+	if info.Fork != nil && !info.Fork.Copied() {
+		from = max(from, info.Base)
 	}
-	job := f.o.Pacer.Begin(pacer.Fold, int64(min(unfolded, foldTurn)), nil)
-	defer job.End()
-	folder.Yield = job.Yield
-	var refused error
-	add := func(part []byte) bool {
-		refused = folder.Add(part)
-		return refused == nil
-	}
-	if old := info.Fold; old != nil {
-		from, records = old.At, old.Records
-		_, err = f.read(ctx, page.Range{Name: info.Name.Fold(), ID: old.ID, To: old.Size}, old.Size, add)
-	}
-	if err == nil && refused == nil {
-		next.At, err = f.read(ctx, page.Range{Name: info.Name, ID: info.ID, From: from, To: info.Tail}, from+foldTurn, func(part []byte) bool {
-			records += stream.CountRecords(part)
-			return add(part)
-		})
-	}
-	if err = errors.Join(err, refused); err == nil {
-		content, err = folder.Fold()
-	}
-	if next.Size = uint64(len(content)); info.Counted {
-		next.Records = records
-	}
-	return next, content, err
-}
-
-// read passes the bytes of a range to use, until that returns false or has got the messages that begin before a position. It
-// returns the position after those bytes.
-func (f *Folder) read(ctx context.Context, r page.Range, before uint64, use func([]byte) bool) (uint64, error) {
-	for pages := f.o.Pages(); r.From < r.To; {
-		piece, err := pages.Piece(ctx, r)
-		if err != nil {
-			return 0, err
-		}
-		more := true
-		for i := 0; i < len(piece.Parts) && more; i++ {
-			part := piece.Parts[i]
-			if last := before - min(before, r.From+1); last < uint64(len(part)) {
-				if length, found := stream.SkipJSON(part[last:], 1); found > 0 {
-					part, more = part[:last+uint64(length)], false
-				}
-			}
-			r.From += uint64(len(part))
-			more = use(part) && more
-		}
-		if piece.Release(); !more {
-			break
-		}
-	}
-	return r.From, nil
-}
-
-// propose changes a stream's fold, and records the result in info. Readers of the object store are told as about trims.
-func (f *Folder) propose(ctx context.Context, g *replica.Group, info *stream.Info, next *stream.Fold, content []byte) error {
-	err := f.o.Proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpFold, Name: info.Name, ID: info.ID, Fold: next, Data: content})
-	if err != nil {
-		return err
-	}
-	invariants.Mark("buckets: the fold of a stream changes")
-	if info.Closed || !info.Fold.HasContent() {
-		f.o.Outdated(g.ID, info.Name, info.ID)
-	}
-	if changed, err := refresh(g, info); !changed { // it has moved, or this node no longer leads
-		return errors.Join(err, stream.ErrStaleFold)
-	}
-	return nil
-}
-
-// refresh replaces info if the local replica has another fold of the stream.
-func refresh(g *replica.Group, info *stream.Info) (changed bool, err error) {
-	now, err := stat(g, info.Name)
-	switch {
-	case err != nil:
-		return false, err
-	case now.ID != info.ID:
-		return false, stream.ErrNotFound
-	case now.Fold == info.Fold, now.Fold != nil && info.Fold != nil && *now.Fold == *info.Fold:
-		return false, nil
-	}
-	*info = now
-	return true, nil
+	return int64(before - min(before, from))
 }
 
 // stat describes a stream as the local replica has it.

@@ -19,10 +19,6 @@ const (
 	maxWritten = 1 << 16
 	// scanPages is how many pages of streams a round lists for the scans of one group.
 	scanPages = 16
-	// failurePause follows a failed fold of a stream, which may have cost much.
-	failurePause = 10 * time.Second
-	// warnEvery is the shortest time between two warnings.
-	warnEvery = time.Minute
 )
 
 // writtenStreams is the set of the streams that the next round looks at.
@@ -65,16 +61,14 @@ func (f *Folder) Applied(g *replica.Group, events []stream.Event) {
 	}
 }
 
-// foldLoop is the state of Folder.Run.
+// foldLoop finds the streams that need a job.
 //
 // Writes tell it which streams may need a fold. It cannot have heard of those before the setting or its leadership, so it
-// also scans the entries of a bucket's streams in a group, once for each term and value of the setting.
+// also scans the entries of a bucket's streams in a group, once for each scanReason.
 type foldLoop struct {
 	*Folder
 	buckets map[string]bool // the setting of each bucket that has had it while this node ran
 	scans   map[scanID]*scan
-	failed  map[stream.Name]time.Time // until when a stream is left alone
-	warned  time.Time
 }
 
 type scanID struct {
@@ -82,16 +76,25 @@ type scanID struct {
 	bucket string
 }
 
-type scan struct {
-	term    uint64
+type scanReason struct {
+	term    uint64 // in which this node leads, or 0
+	losses  int64
 	setting bool
-	next    stream.Name // "" at the end
-	again   bool        // start over at the end
+}
+
+type scan struct {
+	scanReason
+	next  stream.Name // "" at the end
+	again bool        // start over at the end
 }
 
 // Run folds streams until ctx ends.
 func (f *Folder) Run(ctx context.Context) {
-	l := foldLoop{Folder: f, buckets: make(map[string]bool), scans: make(map[scanID]*scan), failed: make(map[stream.Name]time.Time)}
+	l := foldLoop{Folder: f, buckets: make(map[string]bool), scans: make(map[scanID]*scan)}
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { f.work(ctx, f.quick) })
+	workers.Go(func() { f.work(ctx, f.slow) })
 	for known := (*settings)(nil); ctx.Err() == nil; {
 		if now := f.o.Policy.known.Load(); now != known {
 			known = now
@@ -135,16 +138,14 @@ func (l *foldLoop) adopt(known *settings) {
 }
 
 func (l *foldLoop) round(ctx context.Context) {
-	maps.DeleteFunc(l.failed, func(_ stream.Name, until time.Time) bool { return time.Now().After(until) })
 	names, overflow := l.written.take()
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if g := l.o.Groups.Get(l.o.Groups.CurrentGroup(name)); g != nil && g.Engine.Leads() {
-			info, err := stat(g, name)
-			if err == nil {
-				l.visit(ctx, g, &info)
-			} else if !changedMeanwhile(err) {
-				l.written.add(name)
-			}
+	for _, name := range append(slices.Sorted(maps.Keys(names)), l.pauses.ended()...) {
+		g := l.o.Groups.Get(l.o.Groups.CurrentGroup(name))
+		if g == nil {
+			continue
+		}
+		if info, err := stat(g, name); err == nil && !l.offer(g, &info) || err != nil && !changedMeanwhile(err) {
+			l.written.add(name)
 		}
 	}
 	if overflow {
@@ -153,59 +154,43 @@ func (l *foldLoop) round(ctx context.Context) {
 		}
 	}
 	for _, g := range l.o.Groups.All() {
-		if term := g.Engine.Term(); term != 0 {
-			l.scanGroup(ctx, g, term)
+		if now := (scanReason{term: g.Engine.Term(), losses: l.losses.Load()}); now != (scanReason{}) {
+			l.scanGroup(ctx, g, now)
 		}
 	}
 }
 
-// visit updates a stream's fold, and has the next round look again unless that is done.
-func (l *foldLoop) visit(ctx context.Context, g *replica.Group, info *stream.Info) {
-	before := info.Fold
-	if time.Now().Before(l.failed[info.Name]) {
-		l.written.add(info.Name)
-		return
-	}
-	err := l.update(ctx, g, info, l.buckets[info.Name.Bucket()])
-	if err != nil || info.Fold != before && due(info) {
-		l.written.add(info.Name)
-	}
-	if err == nil || changedMeanwhile(err) || ctx.Err() != nil {
-		return
-	}
-	if len(l.failed) < maxWritten {
-		l.failed[info.Name] = time.Now().Add(failurePause)
-	}
-	if time.Since(l.warned) >= warnEvery {
-		l.warned = time.Now()
-		l.o.Logger.Warn("cannot yet compact a State stream", "stream", info.Name, "error", err)
-	}
+// offer queues a job if a stream needs one. It reports false if there is no room for that now.
+func (l *foldLoop) offer(g *replica.Group, info *stream.Info) bool {
+	return !l.hasWork(g, info) || l.enqueue(foldJob{name: info.Name})
 }
 
-// scanGroup continues the scans of a group that this node leads.
-func (l *foldLoop) scanGroup(ctx context.Context, g *replica.Group, term uint64) {
+// scanGroup continues the scans of a group.
+func (l *foldLoop) scanGroup(ctx context.Context, g *replica.Group, now scanReason) {
 	pages, confirmed := 0, false
 	for bucket, setting := range l.buckets {
 		id, prefix := scanID{g.ID, bucket}, bucket+"/"
 		s := l.scans[id]
-		if s == nil || s.term != term || s.setting != setting || s.again && s.next == "" {
-			s = &scan{term: term, setting: setting, next: stream.Name(prefix)}
+		if now.setting = setting; s == nil || s.scanReason != now || s.again && s.next == "" {
+			s = &scan{scanReason: now, next: stream.Name(prefix)}
 			l.scans[id] = s
 		}
-		for s.next != "" {
+		for full := false; s.next != "" && !full; {
 			if pages == scanPages || !confirmed && g.Confirm(ctx) != nil { // a new leader may not have applied all yet
 				return
 			}
 			confirmed = true
 			listed, err := g.Streams(prefix, s.next, replica.MaxListed)
 			if err != nil {
-				return
+				break
 			}
 			if s.next = ""; len(listed.Streams) == replica.MaxListed {
 				s.next, pages = listed.Streams[replica.MaxListed-1].Name+"\x00", pages+1
 			}
-			for i := range listed.Streams {
-				l.visit(ctx, g, &listed.Streams[i])
+			for i := 0; i < len(listed.Streams) && !full; i++ {
+				if full = !l.offer(g, &listed.Streams[i]); full {
+					s.next = listed.Streams[i].Name
+				}
 			}
 		}
 	}

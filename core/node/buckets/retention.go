@@ -1,9 +1,13 @@
 package buckets
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +21,7 @@ const (
 	// RetainEvery is the time between two passes over the streams of buckets with a retention setting, for each
 	// million streams on the node, or part of one. A pass over so many takes about a second of CPU time.
 	RetainEvery = 30 * time.Second
+	retainTurn  = 250 * time.Millisecond
 	trimAtOnce  = 16 // streams
 )
 
@@ -33,94 +38,134 @@ type Retention struct {
 	Logger   *slog.Logger
 }
 
-// Run trims until ctx ends.
+// Pass is how far retention has come in a bucket.
+type Pass struct {
+	group uint32
+	next  stream.Name // in that group; "" at its beginning
+
+	mu       sync.Mutex
+	failures int
+	first    error
+}
+
+func (p *Pass) fail(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.failures, p.first = p.failures+1, cmp.Or(p.first, err)
+}
+
+// Run trims until ctx ends. Buckets take turns, and one whose pass is long does not delay the next pass of the others.
 func (r Retention) Run(ctx context.Context) {
 	var skipped int64
+	passes := make(map[string]*Pass)
 	r.Policy.repeat(ctx, RetainEvery, namespace.Settings.Keeps, func(kept map[string]namespace.Settings) {
 		var streams int64
 		for _, g := range r.Groups.All() {
 			n, _ := g.Engine.Replica().Streams()
 			streams += n
 		}
-		if skipped++; skipped*1_000_000 < streams {
-			return
+		if skipped++; skipped*1_000_000 >= streams {
+			skipped = 0
+			for bucket := range kept {
+				passes[bucket] = cmp.Or(passes[bucket], new(Pass))
+			}
 		}
-		skipped = 0
-		for _, g := range r.Groups.All() {
-			for bucket, s := range kept {
-				if err := r.TrimBucket(ctx, g, bucket, s); err != nil && ctx.Err() == nil {
-					r.Logger.Warn("cannot yet delete what a bucket does not keep", "bucket", bucket, "group", g.ID, "error", err)
+		for end := time.Now().Add(RetainEvery); len(passes) > 0 && time.Now().Before(end) && ctx.Err() == nil; {
+			for bucket, p := range passes {
+				if s, keeps := kept[bucket]; !keeps || r.Turn(ctx, bucket, s, p) {
+					delete(passes, bucket)
+					r.report(ctx, bucket, p)
 				}
 			}
 		}
 	})
 }
 
-// TrimBucket makes one pass over a bucket's streams in a group, if this node leads it.
-func (r Retention) TrimBucket(ctx context.Context, g *replica.Group, bucket string, s namespace.Settings) error {
-	prefix := bucket + "/"
-	for first := stream.Name(prefix); g.Engine.Leads(); {
-		listed, err := g.Streams(prefix, first, replica.MaxListed)
-		if err != nil {
-			return err
-		}
-		found := listed.Streams
-		if err := r.trimDue(ctx, g, bucket, found, s); err != nil || len(found) < replica.MaxListed {
-			return err
-		}
-		first = found[len(found)-1].Name + "\x00"
+func (r Retention) report(ctx context.Context, bucket string, p *Pass) {
+	if p.failures > 0 && ctx.Err() == nil {
+		r.Logger.Warn("cannot yet delete what a bucket does not keep", "bucket", bucket, "failures", p.failures, "error", p.first)
 	}
-	return nil
 }
 
-// trimDue trims the streams that are due. This node may not know yet that the settings have changed, or that the bucket was
-// recreated. So it reads the bucket's entry after it has listed the streams, and before it deletes anything: what clients
-// have written since is kept.
-func (r Retention) trimDue(ctx context.Context, g *replica.Group, bucket string, streams []stream.Info, s namespace.Settings) error {
+// Turn continues a pass over a bucket's streams for about retainTurn, and reports whether it is complete. What fails is left to
+// the next pass.
+func (r Retention) Turn(ctx context.Context, bucket string, s namespace.Settings, p *Pass) (complete bool) {
+	prefix, end := bucket+"/", time.Now().Add(retainTurn)
+	for _, g := range r.Groups.All() {
+		if g.ID > p.group {
+			p.group, p.next = g.ID, ""
+		}
+		for g.ID == p.group && g.Engine.Leads() {
+			if time.Now().After(end) {
+				return false
+			}
+			listed, err := g.Streams(prefix, max(p.next, stream.Name(prefix)), replica.MaxListed)
+			if err != nil {
+				p.fail(fmt.Errorf("group %d: %w", g.ID, err))
+				break
+			}
+			done, err := r.trimDue(ctx, g, listed.Streams, s, p, end)
+			if err != nil {
+				p.fail(err)
+				return true
+			}
+			if done == len(listed.Streams) && done < replica.MaxListed {
+				break
+			}
+			p.next = listed.Streams[done-1].Name + "\x00"
+		}
+	}
+	return true
+}
+
+// trimDue trims the streams that are due, until the end of the turn, and returns how many it has dealt with: at least one, if
+// there are any.
+//
+// This node may not know yet that the settings have changed, or that the bucket was recreated. So it reads the bucket's entry
+// after it has listed the streams, and before it deletes anything: what clients have written since is kept.
+func (r Retention) trimDue(ctx context.Context, g *replica.Group, streams []stream.Info, s namespace.Settings, p *Pass, end time.Time) (int, error) {
 	now := g.Now()
-	for i := range streams {
-		if _, cut := s.Cut(&streams[i], now); !cut && !s.Date(&streams[i], now) {
-			continue
-		}
-		b, err := r.Policy.o.Service().Get(ctx, bucket)
-		if errors.Is(err, stream.ErrNoBucket) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		return r.trimStreams(ctx, g, streams[i:], b.Settings)
+	due := func(info stream.Info) bool {
+		_, cut := s.Cut(&info, now)
+		return cut || s.Date(&info, now)
 	}
-	return nil
-}
-
-func (r Retention) trimStreams(ctx context.Context, g *replica.Group, streams []stream.Info, s namespace.Settings) error {
-	all, ctx := errgroup.WithContext(ctx)
+	if !slices.ContainsFunc(streams, due) {
+		return len(streams), nil
+	}
+	b, err := r.Policy.o.Service().Get(ctx, streams[0].Name.Bucket())
+	if err != nil && !errors.Is(err, stream.ErrNoBucket) {
+		return 0, err
+	}
+	s = b.Settings
+	var all errgroup.Group
 	all.SetLimit(trimAtOnce)
-	now := g.Now()
-	for i := range streams {
-		before, cut := s.Cut(&streams[i], now)
-		date := s.Date(&streams[i], now)
-		if !cut && !date {
-			continue
+	defer all.Wait() // its goroutines return no errors
+	for i, info := range streams {
+		if i >= trimAtOnce && time.Now().After(end) {
+			return i, nil
 		}
-		all.Go(func() (err error) {
-			if date {
-				err = r.Proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpDate, Name: streams[i].Name, ID: streams[i].ID})
-			}
-			if cut && err == nil {
-				before, err = r.Folder.BeforeTrim(ctx, g, &streams[i], bool(s.CompactState), before)
-			}
-			if cut && err == nil && before > streams[i].First {
-				err = r.trim(ctx, g, &streams[i], before)
-			}
-			if changedMeanwhile(err) {
+		if due(info) {
+			all.Go(func() error {
+				if err := r.trimStream(ctx, g, &info, s, now); err != nil && !changedMeanwhile(err) {
+					p.fail(fmt.Errorf("stream %q: %w", info.Name, err))
+				}
 				return nil
-			}
-			return err
-		})
+			})
+		}
 	}
-	return all.Wait()
+	return len(streams), nil
+}
+
+func (r Retention) trimStream(ctx context.Context, g *replica.Group, info *stream.Info, s namespace.Settings, now int64) error {
+	if s.Date(info, now) {
+		if err := r.Proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpDate, Name: info.Name, ID: info.ID}); err != nil {
+			return err
+		}
+	}
+	if before, cut := s.Cut(info, now); cut {
+		return r.Folder.trim(ctx, g, info, &trimRequest{info.ID, before, s, r.trim})
+	}
+	return nil
 }
 
 // changedMeanwhile reports whether background work has failed because its stream was deleted, trimmed or folded.

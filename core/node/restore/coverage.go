@@ -36,10 +36,14 @@ func (c *coverage) check() (lacking []error, _ error) {
 		m.Each("", 0, func(info stream.Info) bool {
 			err := c.covers(info.Name, info.ID, info.First, info.Tail)
 			if snapshot := info.Snapshot; err == nil && snapshot != nil {
-				err = c.covers(info.Name.Snapshot(), snapshot.ID, 0, snapshot.Size)
+				err = inPart("its snapshot", c.covers(info.Name.Snapshot(), snapshot.ID, 0, snapshot.Size))
 			}
 			if f := info.Fold; err == nil && f.HasContent() {
-				err = c.covers(info.Name.Fold(), f.ID, 0, f.Size)
+				part := "no data is lost: the history is intact, and a node replaces its fold when that is read"
+				if info.NeedsFold() {
+					part = "its fold, which has the rows of trimmed messages"
+				}
+				err = inPart(part, c.covers(info.Name.Fold(), f.ID, 0, f.Size))
 			}
 			switch {
 			case err == nil:
@@ -55,6 +59,14 @@ func (c *coverage) check() (lacking []error, _ error) {
 		lacking = append(lacking, fmt.Errorf("%d more streams lack bytes", more))
 	}
 	return lacking, errors.Join(c.failed, indexErr(c.groups))
+}
+
+// inPart says which part of a stream an error, which may be nil, is about.
+func inPart(part string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", part, err)
 }
 
 // covers goes through the bytes [from, to) of a stream, also those that it inherits.

@@ -62,7 +62,7 @@ func (p *Plan) listLosses() error {
 					add(key, "stream %q: its snapshot", info.Name)
 				})
 			}
-			if f := info.Fold; f.HasContent() {
+			if f := info.Fold; info.NeedsFold() { // any other is computed again
 				p.eachHole(info.Name.Fold(), f.ID, 0, f.Size, func(_, _ uint64, key string) {
 					add(key, "stream %q: its fold", info.Name)
 				})

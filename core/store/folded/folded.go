@@ -13,6 +13,8 @@ import (
 	"fmt"
 	"time"
 
+	"ursula/core/base/lru"
+	"ursula/core/cold"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -22,7 +24,43 @@ import (
 //
 // A page has all the rest of the fold, however large, unless the request is Limited: the fold may be replaced before the next
 // read.
-type Reader struct{ store.Reader }
+//
+// The fold of an untrimmed stream is only a cache. Once a read has found it lost, new readers get the history.
+type Reader struct {
+	store.Reader
+	lost *lru.Cache[uint64, loss] // by the fold's incarnation
+}
+
+// loss is when a read found a fold missing or damaged.
+type loss struct{ at time.Time }
+
+// Memory implements lru.Sized.
+func (loss) Memory() int { return 1 }
+
+const (
+	maxLost = 4096
+	// lostFor is how long a lost fold is passed over. Its object may be put back, and the history may be damaged too.
+	lostFor = 10 * time.Minute
+)
+
+// NewReader returns a Reader of the streams of written.
+func NewReader(written store.Reader) Reader { return Reader{written, lru.New[uint64, loss](maxLost)} }
+
+// passesOver reports whether readers get a stream's history although it has a fold.
+func (r Reader) passesOver(info *stream.Info) bool {
+	found, lost := r.lost.Get(info.Fold.ID)
+	return lost && time.Since(found.at) < lostFor && !info.NeedsFold()
+}
+
+// explain turns an error of reading a fold into store.ErrFoldLost if the fold is lost and the history replaces it.
+func (r Reader) explain(info *stream.Info, err error) error {
+	if !cold.IsLost(err) || info.NeedsFold() {
+		return err
+	}
+	r.lost.Remove(info.Fold.ID)
+	r.lost.Add(info.Fold.ID, loss{time.Now()})
+	return store.ErrFoldLost
+}
 
 // tries limits how often a read starts over because the fold was replaced meanwhile.
 const tries = 5
@@ -36,6 +74,10 @@ func (r Reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest)
 		var info stream.Info
 		switch {
 		case err == nil && q.Earliest && page.Info.Fold.HasContent():
+			if r.passesOver(&page.Info) {
+				page.Info.Fold = nil
+				return page, nil
+			}
 			info = page.Info
 			page.Release()
 		case err == nil, !errors.Is(err, stream.ErrTrimmed) && !errors.Is(err, stream.ErrForeignOffset):
@@ -45,11 +87,11 @@ func (r Reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest)
 			if info, failed = r.Head(ctx, name); errors.Is(failed, store.ErrUnavailable) {
 				return nil, failed
 			}
-			if failed != nil || !info.InFold(q.From) && !(q.Earliest && info.Fold.HasContent()) {
+			if failed != nil || !info.InFold(q.From) && !(q.Earliest && info.Fold.HasContent()) || r.passesOver(&info) {
 				return nil, err
 			}
 		}
-		if page, err = r.readFold(ctx, info, q); err != errReplaced {
+		if page, err = r.readFold(ctx, info, q); err != errReplaced && err != store.ErrFoldLost {
 			return page, err
 		}
 	}
@@ -66,7 +108,7 @@ func (r Reader) readFold(ctx context.Context, info stream.Info, q store.ReadRequ
 	}
 	rows, err := r.part(ctx, info.Name.Fold(), f.ID, part)
 	if err != nil {
-		return nil, err
+		return nil, r.explain(&info, err)
 	}
 	var rest *store.Page
 	next := f.Start() + rows.Next
@@ -82,7 +124,7 @@ func (r Reader) readFold(ctx context.Context, info stream.Info, q store.ReadRequ
 		}
 	}
 	info.Fold, info.Folded = f, true
-	return store.Join(info, rows, f.Start(), rest, next), nil
+	return store.Join(info, rows, f.Start(), rest, next, func(err error) error { return r.explain(&info, err) }), nil
 }
 
 // continues reports whether the stream itself must be read after a page of its fold. Such a read also finds the present tail,
