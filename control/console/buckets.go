@@ -13,8 +13,9 @@ import (
 
 // listedBucket is a bucket as the public protocol lists it.
 type listedBucket struct {
-	Name      string `json:"bucket_id"`
-	CreatedMS int64  `json:"created_at_ms"`
+	Name      string  `json:"bucket_id"`
+	CreatedMS int64   `json:"created_at_ms"`
+	usage     *bucket // nil if it is unknown
 }
 
 // buckets serves the list of buckets.
@@ -38,6 +39,7 @@ func (c *Console) buckets(w http.ResponseWriter, r *http.Request) {
 	if !found.More {
 		found.Next = ""
 	}
+	lookUp(r, len(found.Buckets), func(r *http.Request, i int) { c.fetch(r, "/"+found.Buckets[i].Name, nil, &found.Buckets[i].usage) })
 	list := g.Node(g.Group{bucketTable(found.Buckets, time.Now()), pages(s, found.Next)})
 	if len(found.Buckets) == 0 {
 		list = s.nothing("bucket", h.P(g.Text("A bucket has streams of its own, for an application or a tenant. To make one:")), command("curl -X PUT "+c.URL(r)+"/docs"))
@@ -46,6 +48,14 @@ func (c *Console) buckets(w http.ResponseWriter, r *http.Request) {
 		h.Div(h.Class("heading"), h.H1(g.Text("Buckets")), searchBox(s, "bucket")),
 		h.Section(h.ID("results"), h.Aria("label", "Buckets"), list),
 	)
+}
+
+// hasBuckets reports whether there may be buckets, and so streams that the list of the built-in one lacks.
+func (c *Console) hasBuckets(r *http.Request) bool {
+	var found struct{ Buckets []listedBucket }
+	known := false
+	lookUp(r, 1, func(r *http.Request, _ int) { known = c.fetch(r, "/v1/buckets", url.Values{"limit": {"1"}}, &found) })
+	return !known || len(found.Buckets) > 0
 }
 
 // refuseBucket answers a request for a bucket whose name could lead to another resource of the public protocol.
@@ -61,11 +71,17 @@ func openBucket() g.Node {
 
 func bucketTable(buckets []listedBucket, now time.Time) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
-		h.THead(h.Tr(h.Th(h.Scope("col"), g.Text("Name")), h.Th(h.Scope("col"), h.Class("number"), g.Text("Age")))),
+		h.THead(h.Tr(h.Th(h.Scope("col"), g.Text("Name")), h.Th(h.Scope("col"), h.Class("number"), g.Text("Streams")),
+			h.Th(h.Scope("col"), h.Class("number"), g.Text("Size")), h.Th(h.Scope("col"), h.Class("wide number"), g.Text("Age")))),
 		h.TBody(g.Map(buckets, func(b listedBucket) g.Node {
+			streams, bytes := "unknown", "unknown"
+			if u := b.usage; u != nil {
+				streams, bytes = limited(u.Streams, u.MaxStreams, number), limited(u.Bytes, u.MaxBytes, size)
+			}
 			return h.Tr(
 				h.Th(h.Scope("row"), h.A(h.Href(search{bucket: b.Name}.link()), g.Text(b.Name))),
-				h.Td(h.Class("number muted"), ago(time.UnixMilli(b.CreatedMS), now)),
+				h.Td(h.Class("number"), g.Text(streams)), h.Td(h.Class("number"), g.Text(bytes)),
+				h.Td(h.Class("wide number muted"), ago(time.UnixMilli(b.CreatedMS), now)),
 			)
 		})),
 	))
@@ -91,10 +107,9 @@ func bucketTitle(name string) g.Node {
 	return h.Div(breadcrumb("Buckets", Root+"buckets"), h.H1(g.Text(name)))
 }
 
-// bucketFacts tells those who may know what a bucket has. While a person types, scripts take only the results from a page, so it
-// does not ask then.
+// bucketFacts tells those who may know what a bucket has.
 func (c *Console) bucketFacts(r *http.Request, name string) g.Node {
-	if name == builtIn || r.Header.Get("Sec-Fetch-Dest") == "empty" {
+	if name == builtIn || isTyping(r) {
 		return nil
 	}
 	var b bucket

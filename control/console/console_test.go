@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"ursula/control/console"
 	"ursula/control/placement"
@@ -160,4 +161,31 @@ func TestStrangersDoNotSeeTheServers(t *testing.T) {
 			t.Errorf("%+v: %d %s", c, w.Code, w.Body)
 		}
 	}
+}
+
+func TestBucketsShowTheirUsageAndSubscriptions(t *testing.T) {
+	const subscriptions = "/v1/buckets/team/stream/__ds/subscriptions"
+	since := time.Now().Add(-3 * time.Hour).Format(time.RFC3339)
+	documents := map[string]string{
+		"/v1/stream/__ds/streams": `{}`, "/team/streams": `{}`, "/v1/buckets": `{"buckets":[{"bucket_id":"team"},{"bucket_id":"late"}]}`,
+		"/team":                `{"streams":1234,"bytes":5,"max_bytes":10}`,
+		subscriptions:          `{"subscriptions":[{"id":"a?b","status":"active"},{"id":"hook","status":"failed","failure":{"message":"it is down"}}],"has_more":true,"next_cursor":"hook"}`,
+		subscriptions + "/a?b": `{"holder":"<script>","skipped_bytes":7,"backlog":{"streams":2,"bytes":30,"since":"` + since + `"}}`,
+	}
+	c := console.New(console.Options{URL: func(*http.Request) string { return "" }, Streams: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, documents[r.URL.Path])
+	})})
+	want := func(page string, texts ...string) {
+		t.Helper()
+		for _, text := range texts {
+			if body := get(c, console.Root+page).Body.String(); !strings.Contains(body, text) {
+				t.Errorf("%q lacks %q: %s", page, text, body)
+			}
+		}
+	}
+	want("", "No streams outside buckets")
+	want("buckets", ">1,234<", ">5 B of 10 B<", ">unknown<")
+	want("?bucket=team", "&lt;script&gt;", "30 B in 2 streams", ">3 h<", "7 B skipped", "failed: it is down", ">unknown<", "subscriptions_after=hook")
+	documents["/v1/buckets"] = `{}`
+	want("", "No streams yet")
 }

@@ -58,6 +58,8 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 	found, refused := c.list(r, s)
 	list, status := g.Node(nil), http.StatusOK
 	switch {
+	case refused == nil && len(found.Streams) == 0 && s == (search{bucket: builtIn}) && c.hasBuckets(r):
+		list = notice("No streams outside buckets", h.P(g.Text("Each bucket lists its own. "), h.A(h.Href(Root+"buckets"), g.Text("Show the buckets"))))
 	case refused == nil:
 		c.addTitles(r, s.bucket, found.Streams)
 		list = results(s, found, time.Now(), c.URL(r))
@@ -72,6 +74,7 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 		c.bucketFacts(r, s.bucket),
 		h.Section(h.ID("results"), h.Aria("label", "Streams"), list),
 		createBox(s),
+		c.subscriptions(r, s),
 	)
 }
 
