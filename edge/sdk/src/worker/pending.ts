@@ -14,15 +14,19 @@ function bytesBetween(from: string, to: string): number {
   return difference(0) || difference(1);
 }
 
-/** Yields a claimed stream's work. It ends at the claim's tail, so that a busy stream cannot keep others waiting. */
-export async function* readPending<T>(connection: Connection, url: string, stream: SubscribedStream, signal: AbortSignal): AsyncGenerator<Work<T>> {
+/**
+ * Yields a claimed stream's work. It ends at the claim's tail, so that a busy stream cannot keep others waiting.
+ *
+ * A trim after the claim fails it, so that the next claim has the skipped bytes and the server counts them. Claims of release 0.4
+ * ignore trims, so a `retry` skips them itself.
+ */
+export async function* readPending<T>(connection: Connection, url: string, stream: SubscribedStream, retry: boolean, signal: AbortSignal): AsyncGenerator<Work<T>> {
   for (let { ackedOffset: offset, skippedBytes } = stream; ; ) {
     let batch;
     try {
       batch = await readBatch(await connection.request(withQuery(url, { offset, max_bytes: String(batchBytes) }), { signal }));
     } catch (error) {
-      // A trim has come after the claim, or the server is of release 0.4, whose claims ignore trims.
-      const earliest = hasCode(error, "offset-not-retained") && (error as UrsulaError).headers.get("Stream-Next-Offset");
+      const earliest = retry && hasCode(error, "offset-not-retained") && (error as UrsulaError).headers.get("Stream-Next-Offset");
       if (!earliest || earliest <= offset) throw error;
       skippedBytes += bytesBetween(offset, earliest);
       offset = earliest;

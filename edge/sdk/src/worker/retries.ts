@@ -33,6 +33,10 @@ export class Retries {
     }
   }
 
+  has(name: string): boolean {
+    return this.#failed.has(name);
+  }
+
   forget(name: string): void {
     this.#failed.delete(name);
   }

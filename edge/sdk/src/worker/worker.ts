@@ -158,7 +158,7 @@ export class Worker<T> {
     const reader = this.#connection.with({ maxRetries: 1 }); // an unreadable stream must not hold up the claim
     let [handled, reading] = [false, true];
     try {
-      for await (const work of readPending<T>(reader, `${this.root}/${escapeName(stream.name)}`, stream, signal)) {
+      for await (const work of readPending<T>(reader, `${this.root}/${escapeName(stream.name)}`, stream, this.#retries.has(stream.name), signal)) {
         const { offset } = work;
         reading = false;
         if (lease.held()) await this.handler(work);
@@ -169,9 +169,9 @@ export class Worker<T> {
       return handled;
     } catch (error) {
       if (handled) this.#retries.forget(stream.name);
-      // A stream that was deleted or replaced is not in the next claim, or has other offsets there.
+      // A stream that was deleted, replaced or trimmed is not in the next claim, or has other offsets there.
       const first = this.#retries.fail(stream.name) === 1;
-      if (!signal.aborted && !(first && reading && hasCode(error, "stream-not-found", "stream-gone", "offset-gone"))) this.#report(error, stream.name);
+      if (!signal.aborted && !(first && reading && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained"))) this.#report(error, stream.name);
       return false;
     }
   }
