@@ -146,10 +146,7 @@ func (c *channelRead) write(w http.ResponseWriter, r *http.Request, batch awaren
 	setContentType(head, awarenessType)
 	setUint(head, "Content-Length", uint64(len(body)))
 	writePosition(w, http.StatusOK, c.reader.Position())
-	client := newWriteDeadline(w, &mem)
-	defer client.finish(&mem)
-	mem.markProgress(client)
-	_, _ = w.Write(body) // fails only if the client has left or was cut off
+	sendBody(w, r, &mem, body)
 	return nil
 }
 

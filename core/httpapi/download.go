@@ -14,16 +14,21 @@ const minBurst = 1 << 20
 // download writes one page to a client, one store.Piece at a time. For a large page of often-read data, it uses a
 // burst: zero-copy writes with a larger socket send queue (see writev.Burst).
 type download struct {
-	w      http.ResponseWriter
-	conn   *writev.Conn
-	client writeDeadline
-	mem    *reservation
+	sender
 	bursts *writev.Bursts // nil if the body is compressed or NDJSON, or a burst was tried already
 	burst  *writev.Burst
 }
 
 // send writes parts, the encoding of the page's current piece.
 func (d *download) send(page *store.Page, parts [][]byte) error {
+	if page.Offsets && (&store.Piece{Parts: parts}).Size() > progressStep { // the parts may hold an append of many pieces
+		for _, part := range parts {
+			if _, err := d.Write(part); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 	d.mem.markProgress(d.client)
 	if d.bursts != nil && zerocopy.CountCopy(parts, page.Blocks) && page.Remaining() >= minBurst {
 		d.burst, d.bursts = d.bursts.Begin(d.conn, drainCheck(d.w, d.client, *d.mem)), nil
@@ -59,5 +64,5 @@ func drainCheck(w http.ResponseWriter, client writeDeadline, mem reservation) fu
 
 func (d *download) close() {
 	d.burst.Close()
-	d.client.finish(d.mem)
+	d.finish()
 }

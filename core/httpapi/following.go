@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
+	"sync"
 
 	"ursula/core/awareness"
 	"ursula/core/base/fair"
@@ -66,6 +68,9 @@ type followRequest struct {
 	list     *follow.List // nil if the request follows a prefix
 
 	attributes bool // for a prefix: include the attributes of streams
+
+	mu     sync.Mutex
+	unsent []*reservation // the memory of what waits to be sent
 }
 
 // serve serves a request to follow a list of streams, or all streams with a name prefix. If it returns an error, it has
@@ -181,7 +186,8 @@ func (f *followRequest) shrink(size follow.Size) {
 
 // send sends the SSE events. It returns after the last one.
 func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
-	f.client.Send, f.client.Load, f.client.Reserve = to.send, f.load, f.reserve
+	f.client.Send = func(p []byte) error { return sendInSteps(to, p, f.proceed) }
+	f.client.Load, f.client.Reserve = f.load, f.reserve
 	if f.list == nil {
 		f.h.server.Prefix(ctx, &f.client, prefix, f.attributes)
 		return
@@ -189,8 +195,32 @@ func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	if f.grant.Notify != nil {
 		defer f.grant.Notify(f.list.Recheck)()
 	}
-	f.refusals.markProgress(f)
-	f.list.Run(ctx, f.refusals.release)
+	f.list.Run(ctx, f.hold(&f.refusals))
+}
+
+// hold records that mem waits for the client to read. The result releases it.
+func (f *followRequest) hold(mem *reservation) (release func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	mem.markProgress(f)
+	f.unsent = append(f.unsent, mem)
+	return func() {
+		f.mu.Lock()
+		f.unsent = slices.DeleteFunc(f.unsent, func(other *reservation) bool { return other == mem })
+		f.mu.Unlock()
+		mem.release()
+	}
+}
+
+// proceed records the client's progress for all of the request's memory, including pages that wait for their turn. It does not
+// fail, because an eviction interrupts the request until it ends.
+func (f *followRequest) proceed() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, mem := range f.unsent {
+		mem.markProgress(f)
+	}
+	return nil
 }
 
 // Interrupt implements interrupter. It is called when other requests need this request's memory, and ends the request.
@@ -203,8 +233,7 @@ func (f *followRequest) reserve(ctx context.Context, bytes int64) (func(), error
 		mem.release()
 		return nil, err
 	}
-	mem.markProgress(f)
-	return mem.release, nil
+	return f.hold(&mem), nil
 }
 
 // load implements follow.Client.Load.
@@ -218,8 +247,7 @@ func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, fun
 		mem.release()
 		return nil, nil, err
 	}
-	mem.markProgress(f)
-	return bytes.Join(parts, nil), mem.release, nil
+	return bytes.Join(parts, nil), f.hold(&mem), nil
 }
 
 // parseFollowList parses the JSON list of streams to follow. It decodes one entry at a time, so that it can refuse a

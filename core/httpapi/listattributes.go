@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"time"
 
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
@@ -45,8 +44,9 @@ func (h *streamLister) listWithAttributes(w http.ResponseWriter, r *http.Request
 		return err
 	}
 	list.Streams = nil
-	mem.markProgress(interruptFunc(func() { _ = http.NewResponseController(w).SetWriteDeadline(time.Unix(1, 0)) }))
-	writeJSONText(w, text)
+	setContentType(w.Header(), "application/json")
+	w.Header()["Cache-Control"] = noStore
+	sendBody(w, r, &mem, text)
 	return nil
 }
 

@@ -189,8 +189,7 @@ func (r *liveReader) flush(out []byte) bool {
 	r.silent = false
 	err := error(nil)
 	if len(out) > 0 {
-		r.mem.markProgress(r.wire)
-		err = r.wire.send(out)
+		err = sendInSteps(r.wire, out, func() error { return r.mem.proceed(r.wire) })
 	}
 	r.h.buffers.Put(out)
 	r.mem.release()

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/textproto"
 
-	"ursula/core/httpapi/writev"
 	"ursula/core/store"
 )
 
@@ -32,29 +31,9 @@ type multipartWriter struct {
 }
 
 func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffer int) *multipartWriter {
-	client := newWriteDeadline(w, mem)
-	out := bufio.NewWriterSize(&sender{w, writev.Of(r), mem, client}, buffer)
-	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: client}
-}
-
-// sender writes a response to the client. While a write is blocked on a slow client, another request may abort the
-// response to get its memory.
-type sender struct {
-	w      io.Writer
-	conn   *writev.Conn
-	mem    *reservation
-	client writeDeadline
-}
-
-func (s *sender) Write(p []byte) (int, error) {
-	s.mem.markProgress(s.client)
-	if err := s.conn.Send(s.w, [][]byte{p}); err != nil {
-		return 0, err
-	}
-	if s.mem.endTransfer() { // another request has evicted this response to get its memory
-		return 0, errEvicted
-	}
-	return len(p), nil
+	to := newSender(w, r, mem)
+	out := bufio.NewWriterSize(&to, buffer)
+	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: to.client}
 }
 
 // begin begins a part.

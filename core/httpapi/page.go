@@ -11,8 +11,8 @@ import (
 	"ursula/core/store"
 )
 
-// responseStall is how long a client may read nothing before its response counts as stalled. A stalled response may be
-// aborted if other requests are waiting for memory.
+// responseStall is how long a client may take for one write (see progressStep) before its response counts as stalled. A stalled
+// response may be aborted if other requests are waiting for memory.
 const responseStall = 5 * time.Second
 
 // writeDeadline is a function that sets the write deadline of a response. It is used to abort a write that is blocked
@@ -111,7 +111,7 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 	parts := body.parts()
 	body.describe(w.Header(), parts)
 	w.WriteHeader(http.StatusOK)
-	out := download{w: w, conn: writev.Of(r), client: newWriteDeadline(w, mem), mem: mem}
+	out := download{sender: newSender(w, r, mem)}
 	if body.compressor == nil && body.lines == nil && body.offsets == nil {
 		out.bursts = &p.bursts
 	}

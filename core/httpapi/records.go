@@ -243,12 +243,10 @@ func (p *pageWriter) writeRecords(w http.ResponseWriter, r *http.Request, page *
 	if err := mem.growTo(r.Context(), size+q.records.size(records)); err != nil {
 		return err
 	}
-	body, client := q.records.render(nil, records), newWriteDeadline(w, &mem)
-	defer client.finish(&mem)
+	body := q.records.render(nil, records)
 	setUint(head, "Content-Length", uint64(len(body)))
 	w.WriteHeader(http.StatusOK)
-	mem.markProgress(client)
-	_, _ = w.Write(body) // fails only if the client is gone or was evicted, so nobody can be told
+	sendBody(w, r, &mem, body)
 	return nil
 }
 

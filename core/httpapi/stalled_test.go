@@ -95,6 +95,22 @@ func TestAGivenUpAnswerEndsItsConnection(t *testing.T) {
 	})
 }
 
+func TestAGivenUpBodyEndsItsConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, client := serveLargeUnits(t, 1)
+		res, err := client.Get("http://x" + Root + "rows?record=0&max_records=20") // one write
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * responseStall)
+		h.reads.pages.responses.evictStalled(maxInteger)
+		synctest.Wait()
+		if n, err := io.Copy(io.Discard, res.Body); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Errorf("%d bytes, %v", n, err)
+		}
+	})
+}
+
 // serveCrowd serves a stream of so many bytes with little memory for answers, over pipes,
 // which hold nothing for a client that does not read.
 func serveCrowd(t *testing.T, size int) (h *Handler, l pipes, end func()) {

@@ -1,0 +1,76 @@
+package httpapi
+
+import (
+	"net/http"
+	"slices"
+
+	"ursula/core/httpapi/writev"
+	"ursula/core/store"
+)
+
+// progressStep is the most bytes of one write. A response counts as stalled while a write is blocked, so a large message or fold
+// in one write would be evicted however steadily its client reads.
+const progressStep = store.PieceBytes
+
+// sender writes a response, and records its client's progress. While a write is blocked, another request may abort the
+// response to get its memory.
+type sender struct {
+	w      http.ResponseWriter
+	conn   *writev.Conn
+	mem    *reservation
+	client writeDeadline
+}
+
+// newSender returns a sender for a response whose memory is reserved. Call finish after the last write.
+func newSender(w http.ResponseWriter, r *http.Request, mem *reservation) sender {
+	return sender{w, writev.Of(r), mem, newWriteDeadline(w, mem)}
+}
+
+// Write implements io.Writer. After an error the caller must abort the response, because net/http may count it as sent.
+func (s *sender) Write(p []byte) (n int, err error) {
+	for step := range slices.Chunk(p, progressStep) {
+		s.mem.markProgress(s.client)
+		if err := s.conn.Send(s.w, [][]byte{step}); err != nil {
+			return n, err
+		}
+		if n += len(step); s.mem.endTransfer() {
+			return n, errEvicted
+		}
+	}
+	return n, nil
+}
+
+func (s *sender) finish() { s.client.finish(s.mem) }
+
+// sendBody writes the whole body of a response, whose memory is mem, or aborts the response.
+func sendBody(w http.ResponseWriter, r *http.Request, mem *reservation, body []byte) {
+	out := newSender(w, r, mem)
+	defer out.finish()
+	if _, err := out.Write(body); err != nil {
+		panic(http.ErrAbortHandler)
+	}
+}
+
+// sendInSteps is to.send for events of any size. It calls progress before each write, and stops at its error.
+func sendInSteps(to wire, p []byte, progress func() error) error {
+	for ; ; p = p[progressStep:] {
+		if err := progress(); err != nil {
+			return err
+		}
+		if len(p) <= progressStep {
+			return to.send(p)
+		}
+		if err := to.begin(p[:progressStep]); err != nil {
+			return err
+		}
+	}
+}
+
+// proceed is markProgress for a response that is between two writes. It fails if the response was evicted, which the next
+// write would not notice: it sets a new deadline.
+func (s *reservation) proceed(source any) error {
+	if s.markProgress(source); s.isEvicted() {
+		return errEvicted
+	}
+	return nil
+}
