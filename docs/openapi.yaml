@@ -771,6 +771,7 @@ paths:
       operationId: readWebhookKeys
       tags: [subscriptions]
       summary: Read the keys that sign webhooks
+      description: It needs no credential, and counts against rate limits like a read of a public stream.
       responses:
         "200":
           description: A JSON Web Key Set.

@@ -3,6 +3,7 @@ package guard_test
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -62,6 +63,19 @@ func TestAnonymousReadersHaveTheirOwnBudget(t *testing.T) {
 		f.admits(3, "ann", name)
 		f.admits(1, "", name)
 	}
+}
+
+func TestKeySetsCountAsPublicReads(t *testing.T) {
+	f := newFixture(t, limited("public = true; requests-per-second = 2"))
+	for i, c := range []struct {
+		method, credential string
+		want               error
+	}{{http.MethodGet, "", nil}, {http.MethodHead, "forged", nil}, {http.MethodGet, "", access.ErrThrottled}, {http.MethodGet, "ann", nil}} {
+		if grant, err := f.question(c.method, c.credential, access.Subscribe, "acme/__ds/jwks.json"); !errors.Is(err, c.want) || grant.Private {
+			t.Errorf("request %d: %+v, %v, want %v", i, grant, err, c.want)
+		}
+	}
+	f.admits(0, "", "v1/news")
 }
 
 func TestLimitsOfBuckets(t *testing.T) {

@@ -96,7 +96,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 	read := permit{op: op, name: name, at: g.options.Now()}
 	if op == access.Follow && r.Header.Get("Authorization") == "" && access.Credential(r) == "" {
 		who = s.public
-	} else if g.isPublic(s, op, name) {
+	} else if g.isPublic(s, op, name) || op == access.Subscribe && isKeySet(r, name) {
 		who = g.publicReader(s, r, read.at)
 	} else {
 		if who, err = g.identify(s, r); err != nil {
@@ -174,8 +174,8 @@ func (g *Guard) grantFollowing(grant *access.Grant, s *state, who *client, p per
 	}
 }
 
-// publicReader decides whose limits apply to a read of a public stream. If the request has a valid credential, it
-// returns that credential's client. Otherwise it returns the anonymous client, because a public read is allowed even
+// publicReader decides whose limits apply to a read of a public stream or a key set. If the request has a valid credential,
+// it returns that credential's client. Otherwise it returns the anonymous client, because a public read is allowed even
 // with a missing or invalid credential.
 func (g *Guard) publicReader(s *state, r *http.Request, now time.Time) *client {
 	if credential := access.Credential(r); credential != "" {
@@ -208,14 +208,13 @@ func (g *Guard) isVisibleToAll(s *state, op access.Operation, name string) bool 
 
 // isExempt reports whether the guard lets a request pass without authenticating its client. That applies to:
 //   - admin requests, if they have the admin secret, or if the admin port is open because no rule grants access to it;
-//   - reads of the public keys for webhook signatures;
 //   - subscription requests that carry the token of a wake (a notification of new data), which their handler checks.
 func (g *Guard) isExempt(s *state, r *http.Request, op access.Operation, name string) bool {
 	switch op {
 	case access.Administer:
 		return !s.rules.Administered() || g.hasSecret(r)
 	case access.Subscribe:
-		return isKeySet(r, name) || hasWakeToken(r, name)
+		return hasWakeToken(r, name)
 	}
 	return false
 }
