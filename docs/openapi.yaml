@@ -1572,7 +1572,7 @@ components:
           description: A sentence for people. It may change.
           type: string
         error:
-          description: For Yjs clients, on awareness channels and on streams of a bucket with `yjs`. Errors of subscriptions have their own codes here.
+          description: For Yjs clients, on awareness channels, on streams of a bucket with `yjs`, and in any stream's 401, 403 of the policy, or 405. Errors of subscriptions have their own codes here.
           type: object
           properties:
             code: { type: string }

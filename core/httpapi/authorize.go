@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -44,15 +45,22 @@ func charge(r *http.Request, grant *access.Grant) bool {
 func ask(policy access.Policy, r *http.Request, op access.Operation, name string) (access.Grant, error) {
 	grant, err := policy.Allow(r, op, name)
 	hidden := errors.Is(err, access.ErrHidden)
-	if invalid, ok := r.Context().Value(refusalKey{}).(error); ok && (err == nil || hidden) {
+	invalid, _ := r.Context().Value(refusalKey{}).(error)
+	switch {
+	case hidden:
+		return access.Grant{}, hiddenError{cmp.Or(invalid, stream.ErrNotFound)}
+	case err == nil && invalid != nil:
 		grant.End()
 		return access.Grant{}, invalid
 	}
-	if hidden {
-		err = stream.ErrNotFound
-	}
 	return grant, err
 }
+
+// hiddenError marks the error for a client that may not know whether the stream exists.
+type hiddenError struct{ error }
+
+// Unwrap returns the marked error.
+func (e hiddenError) Unwrap() error { return e.error }
 
 type refusalKey struct{}
 

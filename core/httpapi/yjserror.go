@@ -3,8 +3,10 @@ package httpapi
 import (
 	"errors"
 	"net/http"
+	"slices"
 
 	"ursula/core/awareness"
+	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/problem"
 	"ursula/core/stream"
 )
@@ -15,14 +17,18 @@ type yjsError struct{ error }
 // Unwrap returns the marked error.
 func (e yjsError) Unwrap() error { return e.error }
 
-// markDocumentError returns err as a yjsError if the request is for a stream in a bucket with the setting yjs.
+// markDocumentError returns err as a yjsError if the request is for a stream in a bucket with the setting yjs. A client without
+// a permission must not learn the setting, so a refusal is marked in every bucket, and a hidden stream in none.
 //
-// It looks up the settings of an unknown bucket only for what a read or deletion has not found. Other errors may precede
-// the access check, and those of appends are written by event loops, which must not block.
+// It looks up the settings of an unknown bucket only for what a read or deletion has not found. Errors of appends are written by
+// event loops, which must not block.
 func markDocumentError(settings Settings, r *http.Request, err error) error {
 	t, invalid := parseTarget(r.URL)
-	if invalid != nil || t.name == "" || t.part != "" {
+	if _, hidden := errors.AsType[hiddenError](err); hidden || invalid != nil || t.name == "" || t.part != "" {
 		return err
+	}
+	if isRefusal(err) {
+		return yjsError{err}
 	}
 	found, _ := settings.Cached(t.bucket)
 	if r.Method != http.MethodPost && (errors.Is(err, stream.ErrNotFound) || errors.Is(err, errNoSnapshot) || isTrimmed(err)) {
@@ -34,6 +40,12 @@ func markDocumentError(settings Settings, r *http.Request, err error) error {
 		return yjsError{err}
 	}
 	return err
+}
+
+// isRefusal reports whether err comes from the access policy, or precedes its check.
+func isRefusal(err error) bool {
+	refusals := [...]error{access.ErrUnauthenticated, access.ErrDenied, access.ErrThrottled, access.ErrUnverifiable, errOrigin, errMethod, errDraining}
+	return slices.ContainsFunc(refusals[:], func(refusal error) bool { return errors.Is(err, refusal) })
 }
 
 // withYjsMember adds the member "error" to the problem document of a yjsError.
