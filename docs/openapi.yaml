@@ -1520,7 +1520,9 @@ components:
       description: An error.
       content: *problem
     invalid:
-      description: The request is invalid, and has changed nothing.
+      description: >-
+        The request is invalid, and has changed nothing. In a bucket with `yjs`, so is binary data that is not whole updates,
+        each after its length (`invalid-update`).
       content: *problem
     missing:
       description: There is no such thing.

@@ -149,7 +149,7 @@ func appendBody(c *stream.Command, b *body, r *http.Request) error {
 		}
 	}
 	c.Data = b.data
-	return nil
+	return b.checkUpdates(r.Context(), c, c.Data)
 }
 
 // appendStatus returns the status of a successful append: 200 if a producer appended new data, and otherwise 204.

@@ -64,7 +64,7 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 // appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's data, preceded by
 // its length.
 func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
-	results, err := b.unframe(r.Context(), c.Name, stream.IsJSON(c.ContentType))
+	results, err := b.unframe(r.Context(), c)
 	if err != nil {
 		b.release(true)
 		return err
@@ -117,12 +117,16 @@ func (a *frameResult) refuse(err error) {
 
 // unframe converts the body of a batch into the bytes to append. The body is a sequence of frames, each a length
 // followed by the data of one append. unframe replaces b.data with that data as the stream stores it, and returns a
-// result for each frame. If isJSON is set, a frame with invalid JSON gets an error result and is left out.
-func (b *body) unframe(ctx context.Context, name stream.Name, isJSON bool) ([]*frameResult, error) {
+// result for each frame. In a batch of JSON, a frame with invalid JSON gets an error result and is left out.
+func (b *body) unframe(ctx context.Context, c *stream.Command) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
+	if err == nil {
+		err = b.checkUpdates(ctx, c, frames...)
+	}
 	if err != nil {
 		return nil, err
 	}
+	isJSON := stream.IsJSON(c.ContentType)
 	data := b.data[:0] // compact in place: without the length prefixes the data is shorter
 	if isJSON {
 		if err := b.mem.growTo(ctx, b.mem.all+int64(len(b.data))); err != nil {
@@ -138,7 +142,7 @@ func (b *body) unframe(ctx context.Context, name stream.Name, isJSON bool) ([]*f
 		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
 			results[i].refuse(err)
 			continue
-		} else if data, err = b.markAppend(ctx, name, data, from); err != nil {
+		} else if data, err = b.markAppend(ctx, c.Name, data, from); err != nil {
 			return nil, err
 		}
 		results[i].end = len(data)

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"ursula/core/base/buffer"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -20,6 +21,7 @@ type bodyPool struct {
 	memory   *memory
 	buffers  *buffer.Pool
 	settings Settings
+	present  store.Reader
 	maxBody  int64 // Options.MaxBody
 }
 

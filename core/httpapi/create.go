@@ -126,7 +126,7 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 		}
 	}
 	c.Data = b.data
-	return nil
+	return b.checkUpdates(r.Context(), c, c.Data)
 }
 
 // nameTaken reports whether the name belongs to a stream, or to a fork whose creation has not finished.

@@ -94,6 +94,7 @@ var errorTable = problem.Access(
 	problem.On(awareness.ErrUnknown, http.StatusNotFound, "channel-not-found"),
 	problem.On(awareness.ErrLimit, http.StatusTooManyRequests, "too-much-awareness"),
 	problem.On(errFrames, http.StatusBadRequest, "invalid-frames"),
+	problem.On(errUnframed, http.StatusBadRequest, "invalid-update"),
 	problem.On(errTooManyFrames, http.StatusRequestEntityTooLarge, "too-many-frames"),
 	problem.On(store.ErrTooLarge, http.StatusRequestEntityTooLarge, "body-too-large"),
 	problem.On(errBodyTooLong, http.StatusRequestEntityTooLarge, "body-too-large"),

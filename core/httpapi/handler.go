@@ -62,7 +62,7 @@ func New(opts Options) *Handler {
 		buffers   = new(buffer.Pool)
 		responses = newMemory("answers", o.Answers, o.BodyWait, responseStall)
 		requests  = newMemory("request bodies", o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
-		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody, settings: o.Settings}
+		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody, settings: o.Settings, present: o.Present}
 		pages     = &pageWriter{responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
 		locator   = &locator{present: o.Present, records: o.Records}
 		advisor   = &resumeAdvisor{present: o.Present, public: public}

@@ -91,7 +91,7 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 			err = a.auth.allowed(r, access.Append, c.Appends[i].Name)
 		}
 		if err == nil {
-			c.Data, err = operations[i].store(r.Context(), b, c.Appends[i].Name, c.Data)
+			c.Data, err = operations[i].store(r.Context(), b, &c.Appends[i], c.Data)
 		}
 		if err != nil {
 			return fmt.Errorf("operation %d: %w", i, err)
@@ -223,14 +223,14 @@ func (o *transactionAppend) check() error {
 	return nil
 }
 
-// store appends the payload to dst, converted to the form in which the stream stores it.
-func (o *transactionAppend) store(ctx context.Context, b *body, name stream.Name, dst []byte) ([]byte, error) {
+// store appends the payload of c to dst, converted to the form in which the stream stores it.
+func (o *transactionAppend) store(ctx context.Context, b *body, c *stream.Command, dst []byte) ([]byte, error) {
 	if !stream.IsJSON(o.ContentType) {
-		return append(dst, o.Payload...), nil
+		return append(dst, o.Payload...), b.checkUpdates(ctx, c, o.Payload)
 	}
 	framed, err := stream.FrameJSON(dst, o.Payload, false)
 	if err != nil {
 		return framed, err
 	}
-	return b.markAppend(ctx, name, framed, len(dst))
+	return b.markAppend(ctx, c.Name, framed, len(dst))
 }

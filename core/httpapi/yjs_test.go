@@ -85,10 +85,10 @@ func TestSnapshotsByOffset(t *testing.T) {
 func TestATrimmedDocumentIsReadFromItsSnapshot(t *testing.T) {
 	s, settings := serveWith(t, namespace.Settings{Yjs: true}, nil)
 	s.store.Piece = 7
-	s.create("doc", binaryType, "abc")
+	s.create("doc", binaryType, "\x02ab")
 	snapshot := strings.Repeat("S", 300) // longer than what it replaces
 	s.expect(s.do("PUT", "__ds/snapshot/doc?offset="+offset(3), snapshot), http.StatusNoContent)
-	if r := s.do("GET", "doc?offset=-1", ""); r.body != "abc" {
+	if r := s.do("GET", "doc?offset=-1", ""); r.body != "\x02ab" {
 		t.Errorf("before the trim: %q", r.body)
 	}
 	s.expect(s.do("PUT", "__ds/retention/doc?offset="+offset(3), ""), http.StatusNoContent)
@@ -117,7 +117,7 @@ func TestATrimmedDocumentIsReadFromItsSnapshot(t *testing.T) {
 
 func TestADocumentThatLostUpdatesIsNotServedInPart(t *testing.T) {
 	s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
-	s.create("doc", binaryType, "abc")
+	s.create("doc", binaryType, "\x02ab")
 	if _, err := s.store.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: nameOf("doc"), ID: place(1, 0).Incarnation, Position: 1, Automatic: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -129,13 +129,13 @@ func TestTheProviderLeavesAndReconnects(t *testing.T) {
 		{"docs/%20a", "a-1"}, {"docs/a", "a -1"}} {
 		s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
 		s.create(c.path, binaryType, "")
-		s.expect(s.produce(c.path, c.id, 0, "a"), http.StatusOK, hProducerSeq, "0")
-		s.expect(s.produce(c.path, c.id, 1, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "", hIgnored, hStreamClosed, hStreamNextOffset, offset(1))
-		s.expect(s.produce(c.path, c.id, 0, "b"), http.StatusOK, hStreamNextOffset, offset(2))
+		s.expect(s.produce(c.path, c.id, 0, "\x01a"), http.StatusOK, hProducerSeq, "0")
+		s.expect(s.produce(c.path, c.id, 1, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "", hIgnored, hStreamClosed, hStreamNextOffset, offset(2))
+		s.expect(s.produce(c.path, c.id, 0, "\x01b"), http.StatusOK, hStreamNextOffset, offset(4))
 
-		s.expect(s.produce(c.path, "other-1", 0, "c", hStreamClosed, "true"), http.StatusOK, hStreamClosed, "", hIgnored, hStreamClosed)
-		s.expect(s.produce(c.path, "other-1", 0, "c"), http.StatusNoContent) // other producers are deduplicated
-		if r := s.do("GET", c.path, ""); r.body != "abc" {
+		s.expect(s.produce(c.path, "other-1", 0, "\x01c", hStreamClosed, "true"), http.StatusOK, hStreamClosed, "", hIgnored, hStreamClosed)
+		s.expect(s.produce(c.path, "other-1", 0, "\x01c"), http.StatusNoContent) // other producers are deduplicated
+		if r := s.do("GET", c.path, ""); r.body != "\x01a\x01b\x01c" {
 			t.Errorf("%s has %q", c.path, r.body)
 		}
 		s.expect(s.do("POST", c.path, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")

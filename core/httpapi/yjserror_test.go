@@ -21,7 +21,7 @@ func TestErrorsOfDocumentsHaveYjsCodes(t *testing.T) {
 			settings.Yjs = true
 		}
 		s, _ := serveWith(t, settings, nil)
-		s.create("doc", binaryType, "abc")
+		s.create("doc", binaryType, "\x02ab")
 		if _, err := s.store.Change(t.Context(), &stream.Command{Op: stream.OpTrim, Name: nameOf("doc"), ID: place(1, 0).Incarnation, Position: 2, Automatic: true}); err != nil {
 			t.Fatal(err)
 		}
