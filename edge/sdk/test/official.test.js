@@ -12,6 +12,9 @@ const contentType = "application/octet-stream";
 const bucket = new Bucket(server, { bucket: fresh(), token, backoff });
 await bucket.create({ yjs: true });
 const newDocument = () => bucket.stream(`docs/${fresh()}/notes`);
+// Only a bucket without the setting accepts appends that are no frames.
+const lenient = new Bucket(server, { bucket: fresh(), token, backoff });
+await lenient.create();
 
 // The recipe of docs/use/documents.md. Keep the two alike.
 async function keepSnapshots(bucket, signal) {
@@ -98,7 +101,7 @@ test("both kinds of provider edit one document, and the SDK's also offline", asy
 });
 
 test("a stray append hides no later update from a live read or from a snapshot", async (t) => {
-  const [stream, author] = [newDocument(), yjs.create()];
+  const [stream, author] = [lenient.stream(fresh()), yjs.create()];
   await stream.create({ contentType });
   const reader = openDocument(t, yjs, stream);
   await reader.provider.loaded;
@@ -127,7 +130,7 @@ test("an unreadable snapshot of a trimmed document is skipped, although a read f
 });
 
 test("a stream without a document gets no snapshot", async (t) => {
-  const stream = newDocument();
+  const stream = lenient.stream(fresh());
   await stream.create({ contentType });
   await stream.append(new Uint8Array(30_000).fill(200), { contentType });
   const { provider } = openDocument(t, yjs, stream, { trim: true });
@@ -144,7 +147,7 @@ for (const type of [contentType, "application/json"]) {
     await stream.create({ contentType: type });
     const { doc, provider } = openDocument(t, yjs, stream, { snapshotEvery: 1, trim: true });
     await provider.loaded;
-    const { offset } = await stream.append("0", { contentType: type });
+    const { offset } = await stream.append("0", { contentType: type, producer: { id: "ursula-stream-copy:1f:filler", epoch: 0, seq: 0 } });
     await until(() => /unfinished copy/.test(provider.status.readError?.message));
     yjs.type(doc, "typed");
     await provider.flush();
