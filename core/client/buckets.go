@@ -63,7 +63,7 @@ func (b *Buckets) Configure(ctx context.Context, name string, changes Properties
 		return nil, fmt.Errorf("settings: %w", err)
 	}
 	r := request{op: "configure", method: http.MethodPatch, header: http.Header{headerContentType: {"application/merge-patch+json"}}}
-	settings := []string{"ttl_seconds", "keep_bytes", "keep_days", "max_streams", "max_bytes", "public_read"}
+	settings := []string{"ttl_seconds", "keep_bytes", "keep_days", "max_streams", "max_bytes", "public_read", "message_offsets", "compact_state", "yjs"}
 	r.document = emptyOrWith(slices.AppendSeq(settings, maps.Keys(changes))...)
 	err = b.ask(ctx, url.PathEscape(name), r, patch, &p)
 	return p, err

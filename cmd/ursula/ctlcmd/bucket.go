@@ -18,6 +18,7 @@ import (
 	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
 	"ursula/core/base/quantity"
+	"ursula/core/base/textfile"
 	"ursula/core/client"
 )
 
@@ -123,6 +124,8 @@ func properties(assignments []string) (client.Properties, error) {
 		if !found {
 			return nil, usage.Wrap(fmt.Errorf("%q is not SETTING=VALUE with a number, true, false or null", text))
 		}
+		// The server ignores the case of names, so units and the confirmation of retention must too.
+		name = strings.ToLower(string(textfile.TrimLine([]byte(name))))
 		encoded, err := settingValue(name, value)
 		if err != nil {
 			return nil, usage.Errorf("%s: %w", name, err)

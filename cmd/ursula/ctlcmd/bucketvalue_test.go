@@ -15,10 +15,17 @@ func TestBucketSettingsTakeUnits(t *testing.T) {
 	for args, want := range map[string]string{
 		"keep_days=36h": `keep_days: "36h" is not a whole number of days`, "ttl_seconds=1500ms": "whole number of seconds",
 		"max_bytes=1G": "ambiguous", "max_streams=1kB": "not a number", "max_bytes": "not SETTING=VALUE",
-		"keep_days=1 keep_days=2": "keep_days is given twice, as 1 and 2",
+		"keep_days=1 Keep_Days=2": "keep_days is given twice, as 1 and 2",
 	} {
 		if _, err := properties(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", args, err, want)
 		}
+	}
+}
+
+func TestNamesOfSettingsIgnoreCase(t *testing.T) {
+	p, err := properties([]string{"\uFEFFYjs=true", "KEEP_DAYS=2w"})
+	if err != nil || !slices.Equal(assignments(p), []string{"keep_days=14", "yjs=true"}) || len(retention(p)) != 1 {
+		t.Errorf("%q, %v", assignments(p), err)
 	}
 }
