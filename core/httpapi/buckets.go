@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/textfile"
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
@@ -220,8 +220,14 @@ const maxSettings = 4 << 10
 func (h *bucketHandler) settingsPatch(r *http.Request) ([]byte, error) {
 	b := h.bodies.newBody("") // no client name: a body this small is not charged to the memory budget
 	defer b.release(true)
-	err := b.read(r, maxSettings)
-	return bytes.Clone(b.data), err
+	if err := b.read(r, maxSettings); err != nil {
+		return nil, err
+	}
+	patch, err := textfile.Decode(b.data) // settings often come from a file, which may have a byte order mark
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", namespace.ErrSettings, err)
+	}
+	return patch, nil
 }
 
 // createBucket creates a bucket, with the settings in the request body if there is one.

@@ -30,3 +30,13 @@ func TestSettingsOfABucket(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsMayHaveAByteOrderMark(t *testing.T) {
+	s := serve(t, nil)
+	s.expect(s.do("PUT", "/docs", "\uFEFF"+`{"keep_days":1}`), 201)
+	utf16 := "\xff\xfe{\x00}\x00"
+	if r := s.do("PATCH", "/docs", utf16); r.status != 200 || r.body != `{"keep_days":1}` {
+		t.Errorf("%d %s", r.status, r.body)
+	}
+	s.expect(s.do("PATCH", "/docs", utf16[:5]), 400)
+}
