@@ -173,3 +173,17 @@ func TestASubscriptionBelowAPrefixIsAStreamWithAWarning(t *testing.T) {
 		t.Errorf("want one warning in the log:\n%s", &log)
 	}
 }
+
+func TestAnEncodedSlashInAShortURLNamesTheURLThatWorks(t *testing.T) {
+	s := serve(t, nil)
+	s.expect(s.do("PUT", "/chat", ""), http.StatusCreated)
+	for path, works := range map[string]string{
+		"/streams/runs%2F7":      "/v1/stream/streams/runs%2F7",
+		"/chat/streams/runs%2F7": "/v1/buckets/chat/stream/streams/runs%2F7",
+	} {
+		if r := s.do("PUT", path, ""); r.status != http.StatusBadRequest || !strings.Contains(r.body, "use "+works) {
+			t.Errorf("%s: %d %s", path, r.status, r.body)
+		}
+		s.expect(s.do("PUT", works, ""), http.StatusCreated)
+	}
+}

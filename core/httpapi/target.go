@@ -230,11 +230,25 @@ func splitPath(u *url.URL) ([]string, error) {
 	for i, segment := range segments {
 		decoded, err := url.PathUnescape(segment)
 		if err != nil || strings.Contains(decoded, "/") {
-			return nil, fmt.Errorf("%w: segment %.80q", stream.ErrName, segment)
+			return nil, fmt.Errorf("%w: segment %.80q%s", stream.ErrName, segment, suggestRoot(u))
 		}
 		segments[i] = decoded
 	}
 	return segments, nil
+}
+
+// suggestRoot returns the end of the error message for a short URL with an encoded slash: the URL that works.
+func suggestRoot(u *url.URL) string {
+	const hint = "; an encoded slash works only below a root: use "
+	path := strings.TrimPrefix(u.EscapedPath(), "/")
+	switch bucket, below, _ := strings.Cut(path, "/"); {
+	case !IsBucketName(bucket):
+		return ""
+	case bucket == "streams": // TanStack AI puts this after the server's URL, so it is hardly a bucket
+		return fmt.Sprintf("%s%s%.200s, or %s%.200s", hint, Root, path, RootOf("{bucket}"), path)
+	default:
+		return fmt.Sprintf("%s%s%.200s", hint, RootOf(bucket), below)
+	}
 }
 
 // escaped percent-encodes a path.
