@@ -157,12 +157,18 @@ func mayBeToDocument(r *http.Request, c *stream.Command) bool {
 }
 
 // isProviderID reports whether a producer's id is what the provider uses for a stream: the document's id, which ends the
-// stream's path, a hyphen and a number.
+// stream's path, a hyphen and a random number of 32 bits.
+//
+// Applications name their producers alike, but count them. So a short number is the provider's only at its own path,
+// docs/{id}. A long one is enough anywhere, because a proxy may rewrite that path, and deduplication would lose edits.
 func isProviderID(name stream.Name, id string) bool {
 	withHyphen := strings.TrimRight(id, "0123456789")
 	document, found := strings.CutSuffix(withHyphen, "-")
 	if !found || withHyphen == id {
 		return false
+	}
+	if len(id)-len(withHyphen) <= countedDigits {
+		name, document = "/"+name, "docs/"+document // in a short URL, docs may be the bucket
 	}
 	if strings.ContainsFunc(document, func(c rune) bool { return c == '%' || c >= 0x80 }) {
 		if decoded, err := url.PathUnescape(fromLatin1(document)); err == nil && endsPath(name, decoded) {
@@ -171,6 +177,9 @@ func isProviderID(name stream.Name, id string) bool {
 	}
 	return endsPath(name, document)
 }
+
+// countedDigits is the length of a number that only one in four million editors draws.
+const countedDigits = 3
 
 // endsPath ignores spaces, because fetch strips them from the ends of a header and of a URL.
 func endsPath(name stream.Name, segments string) bool {

@@ -126,7 +126,7 @@ func TestADocumentThatLostUpdatesIsNotServedInPart(t *testing.T) {
 
 func TestTheProviderLeavesAndReconnects(t *testing.T) {
 	for _, c := range []struct{ path, id string }{{"docs/a/b", "a/b-123"}, {"docs/caf%C3%A9", "caf\xe9-1"}, {"docs/a%20b", "a%20b-1"},
-		{"docs/%20a", "a-1"}, {"docs/a", "a -1"}} {
+		{"docs/%20a", "a-1"}, {"docs/a", "a -1"}, {"rewritten/a", "a-1000"}} {
 		s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
 		s.create(c.path, binaryType, "")
 		s.expect(s.produce(c.path, c.id, 0, "\x01a"), http.StatusOK, hProducerSeq, "0")
@@ -140,6 +140,15 @@ func TestTheProviderLeavesAndReconnects(t *testing.T) {
 		}
 		s.expect(s.do("POST", c.path, "", hStreamClosed, "true"), http.StatusNoContent, hStreamClosed, "true")
 		s.expect(s.produce("docs/missing", "missing-1", 0, "", hStreamClosed, "true"), http.StatusNotFound)
+	}
+}
+
+func TestCountedProducersAreNotTakenForTheProvider(t *testing.T) {
+	s, _ := serveWith(t, namespace.Settings{Yjs: true}, nil)
+	for path, id := range map[string]string{"orders": "orders-1", "shop/orders": "orders-999", "docs/shop/orders": "orders-0"} {
+		s.create(path, binaryType, "")
+		s.expect(s.produce(path, id, 0, "\x01a"), http.StatusOK)
+		s.expect(s.produce(path, id, 0, "\x01a"), http.StatusNoContent, hStreamNextOffset, s.do("HEAD", path, "").header.Get(hStreamNextOffset))
 	}
 }
 
