@@ -166,7 +166,7 @@ func (e *editor) choose() {
 
 func (e *editor) producer() []wire.Field {
 	e.seq++
-	return append(wire.Producer(editedDocument+"-7", 0, e.seq-1), wire.Type("application/octet-stream"))
+	return append(wire.Producer(editedDocument+"-2718281828", 0, e.seq-1), wire.Type("application/octet-stream"))
 }
 
 func (e *editor) append() {
