@@ -356,6 +356,9 @@ const Level = ApplicationsLevel
 // folds.
 const ApplicationsLevel = 4
 
+// RecoveryLevel is feature version 5.
+const RecoveryLevel = 5
+
 // checkLevel refuses the feature version of a later release.
 func checkLevel(level uint64) error { return formats.Check("the group's feature set", level, Level) }
 
