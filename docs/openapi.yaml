@@ -125,7 +125,7 @@ paths:
           in: header
           description: |
             Name of the writer. The three headers of a producer go together. One that begins with `__ds-tmp-` is temporary: it is
-            remembered for 2 to 10 minutes after its last use, and has a separate limit (429 `too-many-temporary-producers`).
+            remembered for at least 2 minutes after its last use, and has a separate limit (429 `too-many-temporary-producers`).
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: Producer-Epoch
           in: header

@@ -26,7 +26,7 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	r, done := m.admit(s, p, c)
 	if done {
 		if r.Err == nil { // a repeated append also renews the sliding TTL
-			s.touched = max(s.touched, c.Now)
+			m.use(s, c.Now)
 			r = s.versioned(r, false)
 		}
 		return r, events
@@ -36,16 +36,15 @@ func (m *Machine) append(c *Command, events []Event) (Result, []Event) {
 	if len(c.Data) > 0 {
 		stored = m.store(s, c)
 	}
-	s.touched = max(s.touched, c.Now)
 	if c.Seq != "" {
 		s.seq = strings.Clone(c.Seq)
 	}
 	s.closed = s.closed || c.Close
 	r = Result{Next: s.at(s.tail), Closed: s.closed, Records: s.recordsSince(first)}
 	if c.Producer.ID != "" {
-		r.Producer = s.producers.accept(p, c.Producer, s.tail, c.Now, p.rangesBefore(c).with(r.Records))
+		r.Producer = s.producers.accept(p, c.Producer, s.tail, m.producerTime(s, c), p.rangesBefore(c).with(r.Records))
 	}
-	if s.writers != nil && m.level >= temporaryLevel {
+	if m.use(s, c.Now); s.writers != nil && m.level >= temporaryLevel {
 		s.producers.expire(c.Now)
 	}
 	return s.versioned(r, len(c.Data) > 0), append(events, Event{
@@ -66,7 +65,7 @@ func (m *Machine) admit(s *state, p *producer, c *Command) (r Result, done bool)
 		switch verdict, err := p.checkAppend(c); {
 		case verdict == duplicate:
 			invariants.Mark("stream: a producer repeats an accepted append")
-			s.producers.accept(p, p.tuple(), p.next, c.Now, p.ranges)
+			s.producers.accept(p, p.tuple(), p.next, m.producerTime(s, c), p.ranges)
 			return s.duplicateResult(p, c.Producer.Seq), true
 		case verdict == stale:
 			return refuse(err)

@@ -47,6 +47,6 @@ func (m *Machine) touch(c *Command) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	s.touched = max(s.touched, c.Now)
+	m.use(s, c.Now)
 	return Result{}
 }

@@ -78,7 +78,7 @@ func (m *Machine) activate(c *Command, events []Event) (Result, []Event) {
 	if s.pending {
 		s = m.mutable(s)
 		s.pending = false
-		s.touched = max(s.touched, c.Now)
+		m.use(s, c.Now)
 		tree(&m.pending).Delete(s.name)
 		events = append(events, createdEvent(s, nil))
 	}

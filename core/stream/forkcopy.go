@@ -92,7 +92,7 @@ func (m *Machine) copyChunk(c *Command) Result {
 	}
 	if s.pending { // renew the TTL: if the fork expired while copying, a retried create would start the copy over
 		s = m.mutable(s)
-		s.touched = max(s.touched, c.Now)
+		m.use(s, c.Now)
 	}
 	if dst.counted {
 		dst.records += CountRecords(c.Data)

@@ -79,7 +79,7 @@ func (m *Machine) publish(c *Command) Result {
 	case m.lastStream > MaxIncarnation-MaxGroups:
 		err = ErrIncarnations
 	default:
-		s.touched = max(s.touched, c.Now)
+		m.use(s, c.Now)
 		m.keepSnapshot(s, c)
 	}
 	return Result{Err: err, Next: s.at(next), Closed: s.closed}

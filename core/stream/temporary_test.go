@@ -48,6 +48,14 @@ func (x *sharedStream) transact(id string) Result {
 	return r
 }
 
+// wait lets time pass while the stream is read, so that it cannot be a jump of the clock.
+func (x *sharedStream) wait(ms int64) {
+	for end := x.now + ms; x.now < end; {
+		x.now = min(end, x.now+minute)
+		x.m.Apply(&Command{Op: OpTouch, Name: "v1/a/s", Now: x.now}, nil)
+	}
+}
+
 func (x *sharedStream) want(r Result, err error, duplicate bool) {
 	x.Helper()
 	if !errors.Is(r.Err, err) || r.Duplicate != duplicate {
@@ -91,7 +99,7 @@ func TestTwentyThousandTemporaryProducersAMinute(t *testing.T) {
 		t.Errorf("a transaction makes %v allocations: it copies or sorts the table", n)
 	}
 
-	x.now += producerRetention
+	x.wait(producerRetention)
 	x.want(x.append("", 0), nil, false)
 	if n := x.state().producers.len(); n != 2 {
 		t.Errorf("%d producers are left after all temporary ones have expired, want 2", n)
@@ -130,7 +138,7 @@ func TestTemporaryProducersExpireAFewAtATime(t *testing.T) {
 	for i := range 2*maxExpired + 1 {
 		x.want(x.append(temporaryID(i), 0), nil, false)
 	}
-	x.now += producerRetention - 1
+	x.wait(producerRetention - 1)
 	for seq, want := range []int{2*maxExpired + 2, maxExpired + 2, 2, 1} {
 		x.want(x.append(temporaryID(-1), uint64(seq)), nil, false)
 		if n := x.state().producers.len(); n != want {

@@ -1,0 +1,51 @@
+package stream
+
+// Temporary producers expire by the clocks of a group's leaders. From RecoveryLevel on, these rules keep a clock that jumps, or
+// differs between leaders, from expiring a producer that may still retry.
+
+const (
+	// maxSilence is the most milliseconds by which the time between two uses of a stream ages its temporary producers. A jump
+	// of the clock looks like such a silence, and leaves them producerRetention - maxSilence.
+	maxSilence = producerRetention / 2
+	// maxSkew is how many milliseconds a stream's last use may be in the future, and still be the time of a clock that returns.
+	// Beyond that, producers would pile up until the right clock has caught up.
+	maxSkew = 24 * 3600 * 1000
+)
+
+// use records that a client uses s, which must be modifiable. It invalidates the results of producers.find.
+func (m *Machine) use(s *state, now int64) {
+	if now-s.touched > maxSilence && s.writers != nil && m.level >= RecoveryLevel {
+		s.producers.skipSilence(s.touched, now)
+	}
+	s.touched = max(s.touched, now)
+}
+
+// producerTime returns the time that the producer of the append c gets as its last use.
+func (m *Machine) producerTime(s *state, c *Command) int64 {
+	if ahead := s.touched - c.Now; 0 < ahead && ahead <= maxSkew && isTemporary(c.Producer.ID) && m.level >= RecoveryLevel {
+		return s.touched
+	}
+	return c.Now
+}
+
+// skipSilence makes the temporary producers only maxSilence older than they were at the time since, and removes those that
+// expire even so. It visits all of them, but no idle producer survives two calls.
+func (t *producers) skipSilence(since, now int64) {
+	old := t.temporary
+	if t.temporary = nil; old == nil {
+		return
+	}
+	old.each(func(p *producer) {
+		kept := *p
+		if kept.used <= since { // otherwise it has ended the silence
+			kept.used += now - since - maxSilence
+		}
+		if now-kept.used >= producerRetention {
+			return
+		}
+		if t.temporary == nil {
+			t.temporary = new(producerTable)
+		}
+		t.temporary.put(kept)
+	})
+}

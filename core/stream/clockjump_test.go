@@ -1,0 +1,63 @@
+package stream
+
+import "testing"
+
+func TestARetryIsRecognizedAfterAJumpOfTheClock(t *testing.T) {
+	for name, other := range map[string]func(x *sharedStream){
+		"append":      func(x *sharedStream) { x.append("", 0) },
+		"producer":    func(x *sharedStream) { x.append(temporaryID(-1), 0) },
+		"retry":       func(x *sharedStream) { x.append(temporaryID(0), 0) },
+		"transaction": func(x *sharedStream) { x.transact(temporaryID(-1)) },
+		"read":        func(x *sharedStream) { x.wait(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, producers := range []int{2, 2 * fewProducers} {
+				for _, level := range []uint64{RecoveryLevel - 1, RecoveryLevel} {
+					for _, jump := range []int64{11 * minute, 1000 * maxSkew} {
+						x := newSharedStream(t, level, 0)
+						for i := range producers {
+							x.want(x.append(temporaryID(i), 0), nil, false)
+						}
+						x.now += jump
+						other(x)
+						x.wait(temporaryRetention)
+						x.want(x.append("", 0), nil, false)
+						x.want(x.append(temporaryID(1), 0), nil, level == RecoveryLevel)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestARetryIsRecognizedWhenALeaderWhoseClockIsAheadReturns(t *testing.T) {
+	for _, level := range []uint64{RecoveryLevel - 1, RecoveryLevel} {
+		x := newSharedStream(t, level, 0)
+		x.wait(11 * minute)
+		x.now -= 11 * minute
+		x.want(x.append(temporaryID(0), 0), nil, false)
+		x.now += 11 * minute
+		x.want(x.append("", 0), nil, false)
+		x.want(x.append(temporaryID(0), 0), nil, level == RecoveryLevel)
+	}
+}
+
+func TestTemporaryProducersExpireDespiteSilencesAndWrongClocks(t *testing.T) {
+	x := newSharedStream(t, RecoveryLevel, 0)
+	for i := range 10 {
+		x.now += 60 * minute
+		x.want(x.append(temporaryID(i), 0), nil, false)
+		x.want(x.append(temporaryID(i), 1), nil, false)
+	}
+	if n := x.state().producers.len(); n != 2 {
+		t.Errorf("%d producers of hourly appends are remembered, want 2", n)
+	}
+
+	x = newSharedStream(t, RecoveryLevel, 0)
+	x.m.Apply(&Command{Op: OpTouch, Name: "v1/a/s", Now: 2 * maxSkew}, nil)
+	x.want(x.append(temporaryID(0), 0), nil, false)
+	x.wait(producerRetention)
+	if x.want(x.append("", 0), nil, false); x.state().producers.len() != 0 {
+		t.Error("a clock that was far ahead keeps producers from expiring")
+	}
+}
