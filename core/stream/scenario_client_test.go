@@ -10,6 +10,8 @@ import (
 var clientVerbs = map[string]func(*world, *args){
 	// clock AT | +MILLISECONDS | -MILLISECONDS, each with s, m, h or d for a longer unit
 	"clock": func(w *world, a *args) { w.now = clock(a, w.now) },
+	// upgrade VERSION
+	"upgrade": func(w *world, a *args) { w.tell(Command{Op: OpUpgrade, FeatureVersion: a.parse(a.word())}) },
 	// create NAME [type= data= close confirm ttl= expires=] [fork= id= at= ref= offset= sub= inherits]
 	"create": func(w *world, a *args) { w.tell(createCommand(a)) },
 	// append NAME [type= data= close seq= producer=ID/EPOCH/SEQ limit=]
@@ -25,15 +27,27 @@ var clientVerbs = map[string]func(*world, *args){
 		c.Close = true
 		w.tell(c)
 	},
-	// publish NAME at= [id= data= type= match=]: the digest is the content
+	// publish NAME at= [id= records= data= type= match=]: the digest is the content
 	"publish": func(w *world, a *args) {
 		c := Command{Op: OpPublish, Name: a.stream(), ID: a.incarnation(), Data: []byte(a.text("data", "")), Replaces: a.text("match", "")}
-		c.Snapshot = &Published{At: a.number("at", 0), ContentType: a.text("type", "text/x"), Digest: string(c.Data), Size: uint64(len(c.Data))}
+		c.Snapshot = &Published{At: a.number("at", 0), Records: a.number("records", 0), ContentType: a.text("type", "text/x"), Digest: string(c.Data), Size: uint64(len(c.Data))}
 		w.tell(c)
 	},
-	// trim NAME at= [id= all]
+	// trim NAME at= [id= records= all]
 	"trim": func(w *world, a *args) {
-		w.tell(Command{Op: OpTrim, Name: a.stream(), ID: a.incarnation(), Position: a.number("at", 0), Automatic: a.flag("all")})
+		c := Command{Op: OpTrim, Name: a.stream(), ID: a.incarnation(), Position: a.number("at", 0), Automatic: a.flag("all")}
+		if records := a.number("records", 0); records > 0 {
+			c.Before = &records
+		}
+		w.tell(c)
+	},
+	// fold NAME [id=] [at= records= data=]: without at, it removes the fold
+	"fold": func(w *world, a *args) {
+		c := Command{Op: OpFold, Name: a.stream(), ID: a.incarnation(), Data: []byte(a.text("data", ""))}
+		if at := a.number("at", 0); at > 0 {
+			c.Fold = &Fold{At: at, Records: a.number("records", 0), Size: uint64(len(c.Data))}
+		}
+		w.tell(c)
 	},
 	"delete": func(w *world, a *args) { w.tell(Command{Op: OpDelete, Name: a.stream()}) },
 	"touch":  func(w *world, a *args) { w.tell(Command{Op: OpTouch, Name: a.stream()}) },

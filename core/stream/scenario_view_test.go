@@ -129,6 +129,9 @@ func describeInfo(i Info) string {
 	if i.Snapshot != nil {
 		s += fmt.Sprintf(" snapshot=%q at %d", i.Snapshot.Digest, i.Snapshot.At)
 	}
+	if i.Fold.HasContent() {
+		s += fmt.Sprintf(" fold of %d bytes at %d", i.Fold.Size, i.Fold.At)
+	}
 	if i.Fork != nil {
 		s += " fork of " + describeFork(i.Fork)
 	}
