@@ -24,11 +24,12 @@ var rewriteScenarios = flag.Bool("rewrite", false, "rewrite the expected text of
 // A block has one or more requests, each a line "METHOD PATH", its headers, and lines of body that begin with ">". The
 // answer is the status, what headers say of the stream, and the body; of an error only its code.
 //
-// Streams are in the bucket work.
+// Streams are in the bucket work, unless a scenario needs settings. Control characters of an answer are written as in Go.
 //
 //	@7         the offset at position 7, in the stream that was answered last
 //	frame(x)   x behind its length, for append-batch
 //	base64(x)  for transactions
+//	update(x)  x behind its length, for Yjs documents
 func TestScenarios(t *testing.T) { playScenarios(t, run(t, plain(t))[0]) }
 
 // TestScenariosAtAnEdge wants the same answers from an edge, whose rights are few.
@@ -104,9 +105,10 @@ func (c *caller) send(lines []string) string {
 var (
 	placeholder = regexp.MustCompile(`@(\d+)`)
 	token       = regexp.MustCompile(`(\d{16})_(\d{16})`)
-	call        = regexp.MustCompile(`(frame|base64)\((.*?)\)`)
+	call        = regexp.MustCompile(`(frame|base64|update)\((.*?)\)`)
 	moment      = regexp.MustCompile(`_at_ms":\d+`)
 	derivedID   = regexp.MustCompile(`"?\b[0-9a-f]{32}\b"?`)
+	unprintable = regexp.MustCompile(`[\x00-\x08]`)
 	boundary    = regexp.MustCompile(`boundary="?([^"\s]+)"?`)
 )
 
@@ -118,8 +120,11 @@ func (c *caller) fill(text string) string {
 	})
 	return call.ReplaceAllStringFunc(text, func(made string) string {
 		parts := call.FindStringSubmatch(made)
-		if parts[1] == "base64" {
+		switch parts[1] {
+		case "base64":
 			return base64.StdEncoding.EncodeToString([]byte(parts[2]))
+		case "update":
+			return string(binary.AppendUvarint(nil, uint64(len(parts[2])))) + parts[2]
 		}
 		return string(binary.BigEndian.AppendUint32(nil, uint32(len(parts[2])))) + parts[2]
 	})
@@ -132,7 +137,8 @@ func (c *caller) told(response *http.Response, body string) string {
 	for _, name := range slices.Sorted(maps.Keys(response.Header)) {
 		about := strings.HasPrefix(name, "Stream-") || strings.HasPrefix(name, "Producer-") || name == "Content-Type" || name == "Location"
 		varies := name == "Stream-Cursor" || name == "Stream-Created-At" || strings.Contains(name, "Digest") ||
-			name == "Stream-Identity" && derivedID.MatchString(response.Header.Get(name))
+			name == "Stream-Identity" && derivedID.MatchString(response.Header.Get(name)) ||
+			name == "Stream-Next-Offset" && response.Request.URL.Query().Has("awareness")
 		if about && !varies && response.StatusCode < 400 || name == "Stream-Record-Next" {
 			fmt.Fprintf(&out, "%s: %s\n", name, strings.TrimPrefix(response.Header.Get(name), c.url))
 		}
@@ -151,6 +157,7 @@ func (c *caller) told(response *http.Response, body string) string {
 	}
 	text := moment.ReplaceAllString(out.String(), `_at_ms":TIME`)
 	text = derivedID.ReplaceAllString(text, "ID")
+	text = unprintable.ReplaceAllStringFunc(text, func(c string) string { return fmt.Sprintf(`\x%02x`, c) })
 	if found := boundary.FindStringSubmatch(text); found != nil {
 		text = strings.ReplaceAll(text, found[1], "BOUNDARY")
 	}
