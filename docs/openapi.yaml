@@ -125,7 +125,7 @@ paths:
           in: header
           description: |
             Name of the writer. The three headers of a producer go together. One that begins with `__ds-tmp-` is temporary: it is
-            remembered for 2 to 10 minutes after its last use, and has a separate limit (429 `too-many-temporary-producers`).
+            remembered for at least 2 minutes after its last use, and has a separate limit (429 `too-many-temporary-producers`).
           schema: { type: string, minLength: 1, maxLength: 256 }
         - name: Producer-Epoch
           in: header
@@ -771,6 +771,7 @@ paths:
       operationId: readWebhookKeys
       tags: [subscriptions]
       summary: Read the keys that sign webhooks
+      description: It needs no credential, and counts against rate limits like a read of a public stream.
       responses:
         "200":
           description: A JSON Web Key Set.
@@ -1519,7 +1520,9 @@ components:
       description: An error.
       content: *problem
     invalid:
-      description: The request is invalid, and has changed nothing.
+      description: >-
+        The request is invalid, and has changed nothing. In a bucket with `yjs`, so is binary data that is not whole updates,
+        each after its length (`invalid-update`).
       content: *problem
     missing:
       description: There is no such thing.
@@ -1571,7 +1574,7 @@ components:
           description: A sentence for people. It may change.
           type: string
         error:
-          description: For Yjs clients, on awareness channels and on streams of a bucket with `yjs`. Errors of subscriptions have their own codes here.
+          description: For Yjs clients, on awareness channels, on streams of a bucket with `yjs`, and in any stream's 401, 403 of the policy, or 405. Errors of subscriptions have their own codes here.
           type: object
           properties:
             code: { type: string }

@@ -357,8 +357,8 @@ const Level = RecoveryLevel
 // folds.
 const ApplicationsLevel = 4
 
-// RecoveryLevel is the first feature version in which a stream that was too large to be folded can get a fold again, and in
-// which the links of subscriptions record skipped bytes.
+// RecoveryLevel is the first feature version in which a stream that was too large to be folded can get a fold again, the links
+// of subscriptions record skipped bytes, and temporary producers outlive a jump of the clock.
 const RecoveryLevel = 5
 
 // checkLevel refuses the feature version of a later release.
