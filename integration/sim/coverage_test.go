@@ -48,6 +48,9 @@ func required(t *testing.T) []string {
 		}
 	}
 	names = append(names, livenessMode)
+	for _, kind := range tenantKinds() {
+		names = append(names, tenantPrefix+kind)
+	}
 	for _, kind := range clients.Kinds() {
 		names = append(names, donePrefix+kind)
 	}

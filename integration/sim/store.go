@@ -40,6 +40,7 @@ func (r StoreRequest) kind() string {
 type StoreFault struct {
 	Delay        time.Duration // before the store acts; it also acts if the caller has given up by then
 	Refuse       bool
+	Missing      bool // the store says that it has no such object
 	LoseResponse bool // the store acts, and the caller gets an error
 
 	DelayResponse time.Duration // after the store has acted
@@ -98,7 +99,7 @@ func (s *stores) fault(r StoreRequest) (all StoreFault) {
 	for decide := range s.faults {
 		f := (*decide)(r)
 		all = StoreFault{
-			all.Delay + f.Delay, all.Refuse || f.Refuse, all.LoseResponse || f.LoseResponse,
+			all.Delay + f.Delay, all.Refuse || f.Refuse, all.Missing || f.Missing, all.LoseResponse || f.LoseResponse,
 			all.DelayResponse + f.DelayResponse, max(all.Repeat, f.Repeat), all.CutShort || f.CutShort, all.FlipBit || f.FlipBit,
 		}
 	}
@@ -125,6 +126,9 @@ func (s remoteStore) request(ctx context.Context, key string, write bool, do fun
 	act := func() ([]byte, error) {
 		if fault.Refuse || s.process.dead.Load() {
 			return nil, errStore
+		}
+		if fault.Missing {
+			return nil, objstore.ErrNotFound
 		}
 		return do(context.Background())
 	}

@@ -51,6 +51,9 @@ func simulate(c *Cluster) error {
 	if err := l.Finish(ending); err != nil {
 		return err
 	}
+	if err := l.tenant.outliveDamage(ending); err != nil {
+		return err
+	}
 	return op.finish(ending)
 }
 
@@ -58,6 +61,7 @@ func simulate(c *Cluster) error {
 type load struct {
 	*clients.Crowd
 	cluster *Cluster
+	tenant  *tenant
 	steps   int // of a burst
 	rate    int // the most steps in bursts, for each simulated second
 	serving atomic.Pointer[[]*Server]
@@ -74,6 +78,7 @@ func newLoad(c *Cluster) (*load, error) {
 	r := c.Plan.Rand("workload")
 	l := &load{cluster: c, steps: pick(r, 20, 50, 120), rate: pick(r, 60, 150, 300), disturbers: map[string]bool{}}
 	l.serve(c.Servers())
+	l.tenant = newTenant(l)
 	count, extra := pick(r, 1, 2, 4, 6, 9), map[string]int{"contenders": 2, "expiry contenders": 4, "pipelines": 3, "bulk": 2} // bulk makes journals and flushers work
 	if c.Plan.Steady {
 		count, l.steps, l.rate = pick(r, 1, 2, 3, 4), 10, pick(r, 40, 80)
@@ -164,6 +169,8 @@ func (l *load) run(op *operator) {
 	working, stop := context.WithCancel(context.Background())
 	var work, trouble sync.WaitGroup
 	work.Go(func() { l.Run(working) })
+	troubled, recovered := context.WithCancel(working)
+	work.Go(func() { l.tenant.run(troubled) })
 	length, liveness := c.Plan.Length, c.uses(livenessMode, livenessShare)
 	if liveness {
 		length /= 2
@@ -191,6 +198,7 @@ func (l *load) run(op *operator) {
 		}
 	}
 	c.injecting.Store(false)
+	recovered()
 	if !c.Failed() {
 		l.disturb("faults", false)
 		time.Sleep(calm)
