@@ -714,7 +714,18 @@ paths:
                   token:
                     description: The bearer token of the requests that acknowledge or release.
                     type: string
-                  streams: { type: array, items: { type: object } }
+                  streams:
+                    type: array
+                    items:
+                      type: object
+                      required: [path, link_type, acked_offset, tail_offset, has_pending]
+                      properties:
+                        path: { type: string }
+                        link_type: { type: string }
+                        acked_offset: { $ref: "#/components/schemas/offset" }
+                        tail_offset: { $ref: "#/components/schemas/offset" }
+                        has_pending: { type: boolean }
+                        skipped_bytes: { type: integer, description: How many bytes were trimmed before they were acknowledged. Absent if none. }
                   lease_ttl_ms: { type: integer }
         "409":
           description: There is no work, or another worker has it.
@@ -1485,7 +1496,7 @@ components:
       description: The earliest offset that the stream retains. A successful read has it only with offset `-1`.
       schema: { $ref: "#/components/schemas/offset" }
     compaction:
-      description: Whether a State stream that has been folded gets further folds. A read has it only with offset `-1`.
+      description: Whether the rows of a State stream fitted into its last fold. A read has it only with offset `-1`.
       schema: { type: string, enum: [active, too-large] }
     compactedOffset:
       description: Where the fold of a State stream ends. A read from `-1` returns the fold, and then the messages from here on.
@@ -1634,6 +1645,16 @@ components:
         status: { type: string, enum: [active, failed] }
         failure: { $ref: "#/components/schemas/subscriptionFailure" }
         description: { type: string }
+        holder: { type: string, description: The worker that has the lease. }
+        skipped_bytes: { type: integer, description: How many bytes were ever trimmed before they were acknowledged. Absent if none. }
+        backlog:
+          description: The pending work of the linked streams. Absent if their tails cannot be read within a second.
+          type: object
+          required: [streams, bytes]
+          properties:
+            streams: { type: integer }
+            bytes: { type: integer }
+            since: { type: string, format: date-time, description: Some of the work is at least so old. }
     subscriptionFailure:
       description: Why the status of a subscription is `failed`.
       type: object

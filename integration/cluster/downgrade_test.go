@@ -13,10 +13,10 @@ import (
 )
 
 // TestAnUpgradeIsRolledBackAndResumed upgrades two members, rolls them back, and upgrades the third. The cluster keeps its
-// feature version until all three run this build. If that raises it, no member can go back.
+// feature version until all three run this build. Then no member can go back.
 func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 	t.Parallel()
-	const newest = 4 // the feature version of this build
+	const newest = 5 // the feature version of this build
 	for _, from := range []struct {
 		name, program string
 		version       uint64
@@ -40,10 +40,8 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			}
 			awaitVersion := func(id int, earlier string) {
 				awaitVerdict(t, c.Node(id), fmt.Sprintf(`"feature_version": %d`, from.version), "--json")
-				if from.version < newest {
-					const verdict = "feature version %d; version %d waits for nodes that are down or not upgraded: %s\n"
-					awaitVerdict(t, c.Node(id), fmt.Sprintf(verdict, from.version, newest, earlier))
-				}
+				const verdict = "feature version %d; version %d waits for nodes that are down or not upgraded: %s\n"
+				awaitVerdict(t, c.Node(id), fmt.Sprintf(verdict, from.version, newest, earlier))
 			}
 			current := os.Getenv(harness.BinaryVar)
 			step(current, 1)
@@ -66,13 +64,9 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			requireEqualReplicas(t, c)
 
 			for _, node := range c.Nodes() {
-				if from.version == newest {
-					step(from.program, node.ID)
-					continue
-				}
 				node.Kill()
 				node.WithBinary(from.program).Relaunch()
-				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 6") {
+				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 7") {
 					t.Errorf("release %s on the directory of node %d: exit status %d\n%s", from.name, node.ID, status, node.LastOutput())
 				}
 			}
