@@ -127,6 +127,9 @@ func (h splitHost) electChildren(ctx context.Context) {
 	defer h.workers.Wait()
 	defer cancel()
 	for _, g := range h.groups.All() {
+		if m := h.slots.Shared(); g.Leads() && int(g.ID) < m.Groups() && m.At(g.ID).Into != 0 {
+			_ = h.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpSweep}) // it follows a split that the stopped splitter has proposed
+		}
 		half := g.Engine.Replica().Child()
 		if half == nil || !g.Leads() || h.OpenChild(ctx, g.ID, half) != nil {
 			continue
