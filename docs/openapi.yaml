@@ -1648,7 +1648,7 @@ components:
         holder: { type: string, description: The worker that has the lease. }
         skipped_bytes: { type: integer, description: How many bytes were ever trimmed before they were acknowledged. Absent if none. }
         backlog:
-          description: The pending work of the linked streams. Absent if their tails cannot be read within a second.
+          description: The pending work, in at most 10,000 streams. Absent if their tails cannot be read within a second.
           type: object
           required: [streams, bytes]
           properties:

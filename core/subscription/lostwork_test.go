@@ -158,6 +158,20 @@ func TestTheAgeOfWorkBeginsAgainWithProgress(t *testing.T) {
 	})
 }
 
+func TestTheBacklogHasStreamsThatAreNotLinkedYet(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.pool("s", "events/*")
+		for _, path := range []string{"events/a", "events/b", "events/c"} {
+			w.streams.Write(path, "123")
+			synctest.Wait()
+		}
+		w.trim("events/c", 2)
+		if d := w.describe("s"); d.Work.Streams != 3 || d.Work.Bytes != 7 || d.Skipped != 2 {
+			t.Errorf("%+v, %d bytes skipped", d.Work, d.Skipped)
+		}
+	})
+}
+
 func TestReportsHaveALimit(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const seconds = 3

@@ -120,7 +120,7 @@ type Description struct {
 	Work    *Work       // nil if its streams could not be read in time
 }
 
-// Work is what a subscription's linked streams have pending.
+// Work is what a subscription's streams have pending.
 type Work struct {
 	Streams int
 	Bytes   uint64
@@ -130,10 +130,15 @@ type Work struct {
 // workTimeout limits the reading of tails for a Description, which must not wait for the groups of all streams.
 const workTimeout = time.Second
 
-// work sums up the pending streams. Unless a worker has the lease, it stages the skipping of trimmed bytes.
-func (d *draft) work(ctx context.Context) *Work {
+// work sums up the pending streams, with new ones that the next claim would link. Unless a worker has the lease, it stages the
+// skipping of trimmed bytes.
+func (m *Manager) work(ctx context.Context, d *draft) *Work {
 	ctx, cancel := context.WithTimeout(ctx, workTimeout)
 	defer cancel()
+	b, in := m.unjudged(d.head.ID)
+	if _, err := d.discover(ctx, b.adopt(d.head, in), in); err != nil {
+		return nil
+	}
 	links, err := d.known(ctx, dirty{scope: linked})
 	if err != nil {
 		return nil
@@ -171,7 +176,7 @@ func (m *Manager) Describe(ctx context.Context, id string) (Description, error) 
 	if err != nil {
 		return Description{}, err
 	}
-	work := d.work(ctx)
+	work := m.work(ctx, d)
 	description := Description{Subscription: d.head, Streams: links, Work: work}
 	m.tell(func(s *scheduler) {
 		e := s.entries[id]
