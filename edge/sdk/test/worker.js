@@ -49,7 +49,21 @@ test("a worker creates its subscription in a bucket, and handles JSON and bytes"
   await until(() => worker.messages("jobs/a/b ü?").length === 3 && worker.batches.some((b) => b.name === "log"));
   await worker.stop();
   assert.deepEqual([worker.messages("jobs/a/b ü?"), [...worker.batches.find((b) => b.name === "log").bytes], worker.errors], [[1, 2, 3], [0, 255], []]);
-  assert.equal((await from.stream("wakes").head()).contentType, json);
+  assert.equal((await from.stream(`wakes-${id}`).head()).contentType, json);
+});
+
+test("a worker's wake stream does not fill the bucket", async (t) => {
+  const id = fresh();
+  const worker = start(t, id, { wakeStream: undefined });
+  await until(async () => (await call("GET", `__ds/subscriptions/${id}`)).ok);
+  const jobs = await create(`${id}/jobs`, json);
+  for (let n = 1; n <= 40; n++) {
+    await append(jobs, n);
+    await acknowledged(id, `${id}/jobs`);
+  }
+  const { offset, retainedOffset } = await bucket.stream(`wakes-${id}`).head();
+  assert.ok(parseInt(retainedOffset) > parseInt(offset) / 2, `${retainedOffset} to ${offset}`);
+  assert.deepEqual(worker.errors, []);
 });
 
 test("two workers that are killed, and a server that is killed, handle every message in order", async (t) => {

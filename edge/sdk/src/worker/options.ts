@@ -17,7 +17,7 @@ export interface WorkOptions extends Cancel {
   pattern?: string;
   /** Selects streams by name. */
   streams?: readonly string[];
-  /** The default is `wakes`. Subscriptions can share one. */
+  /** The default is `wakes-ID`, which the worker trims. Subscriptions can share one that you name, and trim. */
   wakeStream?: string;
   /** How long the work of a dead worker waits, from 1 s to 10 min. The default is 30 s. */
   leaseMs?: number;

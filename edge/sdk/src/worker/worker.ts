@@ -1,6 +1,6 @@
 import type { Client } from "../client.js";
 import { type Connection, pauseAfter } from "../connection.js";
-import { hasCode, isAnswer, isErrorPage, isTemporary } from "../errors.js";
+import { hasCode, hasStatus, isAnswer, isErrorPage, isTemporary } from "../errors.js";
 import { json } from "../media.js";
 import { bodyHas } from "../proofs.js";
 import { Stream } from "../stream.js";
@@ -19,6 +19,9 @@ const pollMs = 30_000;
 /** The longest pause after a claim in which no stream succeeded. */
 const stalledMs = 1000;
 
+/** After how many claims the worker trims its wake stream, which counts toward the bucket's quota. */
+const trimEvery = 16;
+
 const isPermanent = (error: unknown): boolean => isAnswer(error) && !isTemporary(error) && !isErrorPage(error);
 
 /** Claims a pull-wake subscription whenever it may have work, and runs a handler on its streams. */
@@ -31,11 +34,14 @@ export class Worker<T> {
   readonly #retries = new Retries();
   readonly #wakes = new Condition();
   #wakeCount = 0;
+  /** How many more claims until the wake stream is trimmed. One that the application has named may have other readers, and never is. */
+  #untilTrim: number;
+  #trimRefused = false;
   #failure: { error: unknown } | undefined;
 
   /** `root` is the URL of the bucket's root. */
   constructor(client: Client, private readonly root: string, private readonly id: string, options: WorkOptions, private readonly handler: (work: Work<T>) => unknown) {
-    const { wakeStream = "wakes", concurrency = 8, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
+    const { wakeStream = `wakes-${id}`, concurrency = 8, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
     if (!Number.isSafeInteger(concurrency) || concurrency < 1) throw new TypeError("the concurrency is a positive integer");
     if (typeof handler !== "function") throw new TypeError("the handler is a function");
     if (!/^(?!\.\.?$)[^/]+$/.test(id)) throw new TypeError(`no subscription can have the id ${JSON.stringify(id)}`);
@@ -44,6 +50,7 @@ export class Worker<T> {
     this.#wakeStream = new Stream(`${root}/${escapeName(wakeStream)}`, client).withoutRetries();
     this.#options = { ...options, wakeStream, concurrency, worker };
     this.#scope = new Scope(options.signal);
+    this.#untilTrim = options.wakeStream === undefined ? 1 : Infinity;
   }
 
   async run(): Promise<void> {
@@ -147,10 +154,25 @@ export class Worker<T> {
     const lane = async (signal: AbortSignal): Promise<void> => {
       for (let next; lease.held() && !(next = queue.next()).done; ) if (await this.#handleStream(next.value, lease, signal)) succeeded.add(next.value.name);
     };
-    await Promise.all(Array.from({ length: Math.min(this.#options.concurrency, pending.length) }, () => lane(lease.signal())));
+    await Promise.all([this.#trimWakes(lease.signal()), ...Array.from({ length: Math.min(this.#options.concurrency, pending.length) }, () => lane(lease.signal()))]);
     await lease.end();
     for (const name of succeeded) this.#retries.forget(name);
     return succeeded.size > 0;
+  }
+
+  /** Call it during a lease, when no wake is unclaimed. A refusal is reported once, and other failures wait for the next time. */
+  async #trimWakes(signal: AbortSignal): Promise<void> {
+    if (--this.#untilTrim > 0) return;
+    this.#untilTrim = trimEvery;
+    try {
+      const { offset } = await this.#wakeStream.head({ signal });
+      await this.#wakeStream.publishSnapshot(offset, "", { signal });
+      await this.#wakeStream.trim(offset, { signal });
+    } catch (error) {
+      if (!hasStatus(error, 403) || this.#trimRefused) return;
+      this.#trimRefused = true;
+      this.#report(error, this.#options.wakeStream);
+    }
   }
 
   /** Reports whether the stream had work, and all of it was handled. */
