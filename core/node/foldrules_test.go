@@ -182,6 +182,29 @@ func TestALostFoldOfATrimmedStreamStopsNothingElse(t *testing.T) {
 	})
 }
 
+// A restore that has lost a table of the manifest may leave a stream without the content of its fold.
+func TestAFoldWithoutContentIsLost(t *testing.T) {
+	for _, retention := range []string{"null", "20000"} {
+		withLossyNode(t, asItIs, func(n *lossyNode) {
+			t := n.t
+			configure(t, n.Node, `{"compact_state":true,"keep_bytes":`+retention+`}`)
+			history := fillTable(t, n.Node, creation(table, jsonType))
+			retentionPass()
+			mustDelete(t, n.Node, table.Fold())
+			got, _, err := readPage(t, n.Node, table, store.ReadRequest{Earliest: true, Max: 1 << 20})
+			before := n.info(table)
+			if before.NeedsFold() && !cold.IsLost(err) || !before.NeedsFold() && got != history {
+				t.Errorf("from %d: %d bytes, %v", before.First, len(got), err)
+			}
+			mustAppend(t, n.Node, addition(table, jsonType, []byte(rows(0, 200, 10))))
+			settled()
+			if replaced := *n.info(table).Fold != *before.Fold; replaced == before.NeedsFold() {
+				t.Errorf("from %d: the fold is replaced: %v", before.First, replaced)
+			}
+		})
+	}
+}
+
 func deletes(from, to int) string {
 	return strings.ReplaceAll(rows(from, to, 0), `"update"`, `"delete"`)
 }

@@ -153,7 +153,8 @@ func (m *Machine) dropFoldContent(s *state) {
 	}
 }
 
-// dropUnpairedFolds is dropUnpaired for folds. It calls lost for a stream that has lost rows with its fold.
+// dropUnpairedFolds is dropUnpaired for folds. It calls lost for a stream that has lost rows with its fold. That one keeps the
+// description, so that its remaining messages are never taken for all of its rows.
 func (m *Machine) dropUnpairedFolds(lost func(Name)) {
 	m.update(func(s *state) bool {
 		if s.name.IsFold() {
@@ -170,8 +171,10 @@ func (m *Machine) dropUnpairedFolds(lost func(Name)) {
 			m.streams.remove(s, m.generation, m.clock)
 			return
 		}
-		if s.editExtra().fold = nil; s.extra.first.Position > 0 {
+		if s.extra.first.Position > 0 {
 			lost(s.name)
+		} else {
+			s.editExtra().fold = nil
 		}
 	})
 }

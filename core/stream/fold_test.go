@@ -113,7 +113,7 @@ func TestSalvageReportsALostFold(t *testing.T) {
 	}
 	var lost []Name
 	m.dropUnpairedFolds(func(name Name) { lost = append(lost, name) })
-	if info, _ := m.Stat(foldedName, 0); len(lost) != 1 || lost[0] != foldedName || info.Fold != nil || m.streams.Len() != 1 {
+	if info, _ := m.Stat(foldedName, 0); len(lost) != 1 || lost[0] != foldedName || !info.NeedsFold() || m.streams.Len() != 1 {
 		t.Errorf("lost %q, fold %+v, %d streams", lost, info.Fold, m.streams.Len())
 	}
 }

@@ -327,8 +327,7 @@ func (v *Salvage) Finish() (*Salvaged, error) {
 			lose("stream %q: its offsets, but none of its bytes", name)
 		}
 	}
-	v.m.dropUnpaired(func(name Name) { lose("stream %q: its snapshot", name) })
-	v.m.dropUnpairedFolds(func(name Name) { lose("stream %q: the rows that only its fold had", name) })
+	out.Losses = append(out.Losses, v.m.dropAllUnpaired()...)
 	if len(out.Losses) == 0 {
 		out.Repaired = v.repaired
 	}
@@ -359,6 +358,21 @@ func (v *Salvage) listGaps(lose func(format string, args ...any)) {
 	if !listed {
 		lose("streams may be missing, outdated, or back after a deletion: the index does not match its checksum")
 	}
+}
+
+// PairContents is for a settled machine that has lost some entries, or has outdated ones. It removes the parts of stream
+// snapshots and folds that no longer fit together, and returns what is lost with them.
+func (m *Machine) PairContents() []error {
+	defer m.Settle(m.share, m.movedSlots)
+	return m.dropAllUnpaired()
+}
+
+func (m *Machine) dropAllUnpaired() (losses []error) {
+	m.dropUnpaired(func(name Name) { losses = append(losses, fmt.Errorf("stream %q: its snapshot", name)) })
+	m.dropUnpairedFolds(func(name Name) {
+		losses = append(losses, fmt.Errorf("stream %q: the rows that only its fold had", name))
+	})
+	return losses
 }
 
 // dropUnpaired removes incomplete stream snapshots. A snapshot has two parts: a description in the stream's entry, and

@@ -11,7 +11,6 @@ import (
 
 	"ursula/core/base/lru"
 	"ursula/core/base/pacer"
-	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
@@ -269,7 +268,7 @@ func (f *Folder) prepareTrim(ctx context.Context, g *replica.Group, info *stream
 	case info.Fold == nil:
 		state, err = f.hasChange(ctx, info, t.before)
 	case info.Fold.HasContent() && !info.NeedsFold() && !lost: // the first trim makes it the only copy of some rows
-		if err = f.verify(ctx, info); cold.IsLost(err) {
+		if err = f.verify(ctx, info); errors.Is(err, errRowsLost) {
 			lost, err = true, nil
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/node/replica"
+	"ursula/core/store/folded"
 	"ursula/core/store/namespace"
 	"ursula/core/store/page"
 	"ursula/core/stream"
@@ -129,10 +130,8 @@ func (w foldWriter) next(ctx context.Context, info *stream.Info, lost bool) (nex
 	source := fold.Source{Size: int64(old + next.At - from), Yield: job.Yield, Read: func(dst []byte, position int64) error {
 		at := uint64(position)
 		if n := min(uint64(len(dst)), old-min(old, at)); n > 0 {
-			if err := w.fill(ctx, dst[:n], foldOf(info, at, at+n)); cold.IsLost(err) {
-				return fmt.Errorf("%w: %w", errRowsLost, err)
-			} else if err != nil {
-				return err
+			if err := w.fill(ctx, dst[:n], foldOf(info, at, at+n)); err != nil {
+				return w.explain(ctx, info, err)
 			}
 			dst, at = dst[n:], at+n
 		}
@@ -156,6 +155,17 @@ func foldOf(info *stream.Info, from, to uint64) page.Range {
 // verify reads a stream's whole fold.
 func (w foldWriter) verify(ctx context.Context, info *stream.Info) error {
 	_, err := w.read(ctx, foldOf(info, 0, info.Fold.Size), info.Fold.Size, func([]byte) bool { return true })
+	return w.explain(ctx, info, err)
+}
+
+// explain wraps an error of reading a stream's fold in errRowsLost if the fold is lost.
+func (w foldWriter) explain(ctx context.Context, info *stream.Info, err error) error {
+	if errors.Is(err, stream.ErrNotFound) {
+		err = folded.CheckMissing(ctx, w.o.Streams, info, err)
+	}
+	if cold.IsLost(err) {
+		return fmt.Errorf("%w: %w", errRowsLost, err)
+	}
 	return err
 }
 

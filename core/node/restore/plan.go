@@ -135,9 +135,13 @@ func (p *Plan) openStore(ctx context.Context) (err error) {
 func (p *Plan) load(ctx context.Context, c *choice) error {
 	p.unsure = make(map[stream.Name]uint64)
 	for g, origin := range c.origins {
+		known := len(p.damage)
 		m, err := p.loadGroup(ctx, uint32(g), origin)
 		if err != nil {
 			return fmt.Errorf("group %d: %w", g, err)
+		}
+		if origin.name == TheStore && len(p.damage) > known {
+			p.damage = append(p.damage, m.PairContents()...)
 		}
 		p.groups = append(p.groups, m)
 		p.noteEmptied(uint32(g), origin, m)

@@ -15,6 +15,7 @@ import (
 
 	"ursula/core/base/lru"
 	"ursula/core/cold"
+	"ursula/core/objstore"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -107,6 +108,9 @@ func (r Reader) readFold(ctx context.Context, info stream.Info, q store.ReadRequ
 		part.Max = stream.MaxOffset
 	}
 	rows, err := r.part(ctx, info.Name.Fold(), f.ID, part)
+	if err == errReplaced {
+		err = CheckMissing(ctx, r, &info, err)
+	}
 	if err != nil {
 		return nil, r.explain(&info, err)
 	}
@@ -125,6 +129,15 @@ func (r Reader) readFold(ctx context.Context, info stream.Info, q store.ReadRequ
 	}
 	info.Fold, info.Folded = f, true
 	return store.Join(info, rows, f.Start(), rest, next, func(err error) error { return r.explain(&info, err) }), nil
+}
+
+// CheckMissing explains why the content of a stream's fold was not found. If the stream still has that fold, a restore has lost
+// the content, and the result wraps objstore.ErrNotFound. Otherwise it is err.
+func CheckMissing(ctx context.Context, r store.Reader, info *stream.Info, err error) error {
+	if now, failed := r.Head(ctx, info.Name); failed == nil && now.Fold.HasContent() && now.Fold.ID == info.Fold.ID {
+		return fmt.Errorf("the fold of %s: %w", info.Name, objstore.ErrNotFound)
+	}
+	return err
 }
 
 // continues reports whether the stream itself must be read after a page of its fold. Such a read also finds the present tail,
