@@ -1,4 +1,5 @@
 import { toBase64Url } from "./bytes.js";
+import { now, Timer } from "./clock.js";
 import { type Connection, type Delivery, pauseAfter } from "./connection.js";
 import { hasCode, hasStatus, isTemporary, UnknownOutcomeError } from "./errors.js";
 import { Scope, sleep, timeoutError } from "./wait.js";
@@ -13,8 +14,11 @@ export interface Producer {
 /** Returns a random producer id. The server counts ids with this prefix apart from others, and may forget them after two minutes. */
 export const temporaryProducerId = (prefix = ""): string => `__ds-tmp-${prefix}${toBase64Url(crypto.getRandomValues(new Uint8Array(12)))}`;
 
-/** No retry starts later than this after the first attempt. */
+/** No retry is planned for later than this after the first attempt. */
 const retryForMs = 60_000;
+
+/** A retry whose timer is late, as in a hidden page, still starts until this time. */
+const lateRetryMs = 90_000;
 
 /** No retry lasts longer than this after the first attempt, because the server may then have forgotten the producer. */
 const rememberedForMs = 110_000;
@@ -57,13 +61,13 @@ export class Appender {
   /** `urls` names the stream of each append that needs a producer. With none, the write must be harmless to repeat. */
   async write<T>(connection: Connection, urls: readonly string[], attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
     const { backoff } = connection;
-    const began = Date.now();
+    const began = now();
     let producers = urls.map((url) => this.#take(url));
     let repeatable = true;
     let uncertain = false; // an earlier attempt may have been stored
     for (let failures = 0; ; ) {
       const [scope, delivery] = [new Scope(signal), { possible: false, unrepeatable: !repeatable }];
-      const timer = uncertain ? setTimeout(() => { scope.abort(timeoutError("the retry")); }, began + rememberedForMs - Date.now()) : undefined;
+      const timer = uncertain ? new Timer(began + rememberedForMs - now(), () => { scope.abort(timeoutError("the retry")); }) : undefined;
       let error: unknown;
       try {
         const result = await attempt(producers, scope.signal, delivery);
@@ -72,7 +76,7 @@ export class Appender {
       } catch (thrown) {
         error = thrown;
       } finally {
-        clearTimeout(timer);
+        timer?.cancel();
         scope.abort();
       }
       signal?.throwIfAborted();
@@ -91,23 +95,23 @@ export class Appender {
       } else {
         backoff.onFailedAttempt?.();
         const pause = pauseAfter(failures, backoff, error);
-        const again = (repeatable || !uncertain) && failures++ < (backoff.maxRetries ?? Infinity) && Date.now() + pause - began < retryForMs;
+        const again = (repeatable || !uncertain) && failures++ < (backoff.maxRetries ?? Infinity) && now() + pause - began < retryForMs;
         if (again) await sleep(pause, signal);
         signal?.throwIfAborted();
-        if (!again || Date.now() - began >= retryForMs) throw uncertain ? new UnknownOutcomeError(error) : error; // the device may have slept
+        if (!again || (uncertain && now() - began >= lateRetryMs)) throw uncertain ? new UnknownOutcomeError(error) : error; // the device may have slept
       }
     }
   }
 
   #take(url: string): Producer {
-    const now = Date.now();
-    while (now - (this.#idle[0]?.since ?? now) > retryForMs) this.#idle.shift();
+    const oldest = now() - retryForMs;
+    while ((this.#idle[0]?.since ?? oldest) < oldest) this.#idle.shift();
     const at = this.#idle.findLastIndex((idle) => idle.url === url);
     return (at < 0 ? undefined : this.#idle.splice(at, 1)[0]?.producer) ?? newProducer();
   }
 
   #release(urls: readonly string[], producers: readonly Producer[]): void {
-    const since = Date.now();
+    const since = now();
     producers.forEach((producer, i) => this.#idle.push({ url: urls[i] ?? "", producer, since }));
     this.#idle.splice(0, this.#idle.length - maxIdle);
   }

@@ -1,9 +1,10 @@
+import { now, Timer } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { asError, hasCode, hasStatus, isTemporary, UrsulaError } from "./errors.js";
 import { type Batch, type ChannelEvent, channelEvent, listRequest, listUpdate, readBatch, streamBatches } from "./live.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { type Place, withQuery } from "./urls.js";
-import { Condition, Scope, sleep, unref } from "./wait.js";
+import { Condition, Scope, sleep } from "./wait.js";
 
 /** Listens to an awareness channel of a stream. Its methods do not throw. */
 export interface Channel {
@@ -34,7 +35,7 @@ interface Reader extends Followed {
 /** The server's limit of 10,000 entries, of which a stream with a channel takes two. */
 const maxList = 5000;
 
-/** How long a list waits for more streams before it reconnects. */
+/** How long a list waits for more streams before it reconnects. Its response goes on meanwhile. */
 const gatherMs = 20;
 
 /** How long streams are read without their channels after a temporary failure. */
@@ -82,7 +83,7 @@ export class Follower {
       };
       signal.addEventListener("abort", abort);
       group.set(url, reader);
-      if (joined) this.#responses.get(group)?.abort();
+      if (joined) abortAfter(gatherMs, this.#responses.get(group));
       else void this.#run(group);
     });
   }
@@ -96,7 +97,7 @@ export class Follower {
     this.#groups.add(group);
     let release: (() => void) | undefined;
     for (let first; (first = group.values().next().value); ) {
-      const [scope, readers] = [new Scope(), [...group.values()]];
+      const [scope, readers, soonest] = [new Scope(), [...group.values()], now() + gatherMs];
       this.#responses.set(group, scope);
       try {
         release ??= await takeSlot(first.place.url);
@@ -105,8 +106,10 @@ export class Follower {
       } catch (error) {
         if (!scope.signal.aborted) for (const reader of readers) reader.end(error);
       }
+      // Between two responses nothing drives the timers of a hidden page, so only a response that ended at once gets a pause.
+      const pause = scope.signal.aborted ? 0 : soonest - now();
       scope.abort();
-      if (group.size > 0) await sleep(gatherMs);
+      if (group.size > 0 && pause > 0) await sleep(pause);
     }
     this.#groups.delete(group);
     this.#responses.delete(group);
@@ -125,10 +128,7 @@ export class Follower {
     if (hasCode(failure, "invalid-stream-list")) failure = new UrsulaError(400, "presence-unsupported", `the server refuses presence, and may need an upgrade (${failure.message})`);
     for (const { place, channel } of listeners) if (group.get(place.url)?.channel === channel) channel?.lost(failure);
     // The next response tries again. After a temporary failure it comes early.
-    if (live && isTemporary(failure)) {
-      const timer = unref(setTimeout(() => { scope.abort(); }, retryChannelsMs));
-      scope.signal.addEventListener("abort", () => { clearTimeout(timer); });
-    }
+    if (live && isTemporary(failure)) abortAfter(retryChannelsMs, scope);
     return false;
   }
 
@@ -199,6 +199,10 @@ export class Follower {
     }));
     if (current.every(Boolean)) await due;
   }
+}
+
+function abortAfter(ms: number, scope: Scope | undefined): void {
+  if (scope) new Timer(ms, () => { scope.abort(); }, false);
 }
 
 function deliver(group: Map<string, Reader>, reader: Reader, batch: Batch): void {

@@ -1,4 +1,5 @@
 import type { EphemeralStore, ImportStatus, LoroDoc, PeerID, VersionVector } from "loro-crdt";
+import { Timer } from "./clock.js";
 import { LoroRoster } from "./lororoster.js";
 import type { Contents, Local, Replica } from "./provider/crdt.js";
 import { jsonFormat } from "./provider/format.js";
@@ -6,7 +7,6 @@ import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { hull, Ranges } from "./provider/ranges.js";
 import { Stream } from "./stream.js";
-import { unref } from "./wait.js";
 
 export interface LoroOptions extends ProviderOptions {
   /** A store to share with the document's other clients. The keys that this one has set last do not time out. It stays yours to destroy. */
@@ -50,15 +50,17 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
     replica: () => replicaOf(new Doc()),
     observe(edited, changed) {
       let count = doc.opCount();
-      const poll = unref(setInterval(() => {
+      const poll = (): void => {
+        timer = new Timer(pollMs, poll, false);
         try {
           if (count === (count = doc.opCount())) return;
         } catch {
-          clearInterval(poll); // the application has freed the document
+          timer.cancel(); // the application has freed the document
           return;
         }
         changed();
-      }, pollMs));
+      };
+      let timer = new Timer(pollMs, poll, false);
       const subscriptions = [
         doc.subscribeLocalUpdates(edited),
         doc.subscribe(({ by }) => {
@@ -66,7 +68,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
         }),
       ];
       return () => {
-        clearInterval(poll);
+        timer.cancel();
         for (const unsubscribe of subscriptions) unsubscribe();
       };
     },

@@ -1,6 +1,6 @@
 import type { EphemeralStore, Value } from "loro-crdt";
 import type { Roster } from "./provider/presence.js";
-import { unref } from "./wait.js";
+import { unref } from "./clock.js";
 
 /** For each store that has had a provider, the keys that other clients set last. A later provider must not take them for its own. */
 const imported = new WeakMap<EphemeralStore, Set<string>>();

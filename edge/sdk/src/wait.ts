@@ -1,12 +1,14 @@
+import { fireOverdue, Timer, watchdog } from "./clock.js";
+
 /** Returns after `ms`, or when the signal aborts. */
 export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {
-      clearTimeout(timer);
+      timer.cancel();
       signal?.removeEventListener("abort", done);
       resolve();
     };
-    const timer = setTimeout(done, signal?.aborted ? 0 : ms);
+    const timer = new Timer(signal?.aborted ? 0 : ms, done);
     signal?.addEventListener("abort", done);
   });
 }
@@ -27,8 +29,8 @@ export const timeoutError = (what: string): Error => new DOMException(`${what} t
 /** Settles as `work` does, or rejects after `ms`. The work itself goes on. */
 export function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => { reject(timeoutError(what)); }, ms);
-    void work.then(resolve, reject).finally(() => { clearTimeout(timer); });
+    const cancel = watchdog(ms, () => { reject(timeoutError(what)); });
+    void work.finally(() => { cancel(); fireOverdue(); }).then(resolve, reject);
   });
 }
 
@@ -48,13 +50,14 @@ export class Scope {
     this.#controller.abort(reason);
   }
 
-  /** Aborts if `work` takes longer than `ms`. */
+  /** Aborts if `work` takes longer than `ms`. Every response and chunk passes here, so this is where the network drives timers. */
   async limit<T>(ms: number, work: Promise<T>): Promise<T> {
-    const timer = setTimeout(() => { this.abort(timeoutError("the request")); }, Math.min(ms, 2 ** 31 - 1));
+    const cancel = watchdog(ms, () => { this.abort(timeoutError("the request")); });
     try {
       return await abortable(work, this.signal);
     } finally {
-      clearTimeout(timer);
+      cancel();
+      fireOverdue();
     }
   }
 }
@@ -71,22 +74,15 @@ export class Condition {
   wait(signal?: AbortSignal, ms?: number, keepAlive = true): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
-        clearTimeout(timer);
+        timer?.cancel();
         this.#waiters.delete(wake);
         signal?.removeEventListener("abort", wake);
         resolve();
       };
-      const timer = ms === undefined ? undefined : setTimeout(wake, ms);
-      if (timer !== undefined && !keepAlive) unref(timer);
+      const timer = ms === undefined ? undefined : new Timer(ms, wake, keepAlive);
       this.#waiters.add(wake);
       signal?.addEventListener("abort", wake);
       if (signal?.aborted) wake();
     });
   }
-}
-
-/** Keeps a timer or channel from holding a Node process open. */
-export function unref<T>(handle: T): T {
-  (handle as { unref?: () => void }).unref?.();
-  return handle;
 }

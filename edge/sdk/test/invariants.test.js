@@ -244,8 +244,8 @@ for (const [name, kind] of Object.entries(kinds)) {
 
 test("a storage that hangs stops no upload", async (t) => {
   const [stream, never, real] = [await create(fresh(), json), () => new Promise(() => {}), setTimeout];
-  let waited = false; // the first wait for the storage takes 5 s
-  t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 5000 && !waited ? ((waited = true), 50) : ms, ...args));
+  let waited = false; // the first wait for the storage takes 4.5 s, and then 0.5 s
+  t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 4500 && !waited ? ((waited = true), 50) : ms, ...args));
   const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: { load: never, add: never, save: never } });
   kinds.yjs.type(doc, "a");
   await until(() => provider.status.storageError);
@@ -322,7 +322,7 @@ test("erase() rejects if the storage is silent", async (t) => {
   const { provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()), { storage: { ...memoryStorage(), clear: () => new Promise(() => {}) } });
   await provider.flush();
   const real = setTimeout;
-  t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 10_000 ? 1 : ms, ...args));
+  t.mock.method(globalThis, "setTimeout", (callback, ms, ...args) => real(callback, ms === 9000 ? 1 : ms, ...args));
   await assert.rejects(provider.erase({ everything: true }), { name: "TimeoutError" });
 });
 

@@ -1,5 +1,5 @@
+import { Timer } from "../clock.js";
 import { asError } from "../errors.js";
-import { unref } from "../wait.js";
 import type { Local } from "./crdt.js";
 import type { Faults } from "./faults.js";
 import { type Checkpoint, Mirror } from "./mirror.js";
@@ -28,7 +28,7 @@ export class Ledger {
   unapplied: Error | undefined;
   readonly #identities: Map<string, string>;
   readonly #unobserve: () => void;
-  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timer: Timer | undefined;
 
   constructor(
     readonly local: Local,
@@ -66,7 +66,7 @@ export class Ledger {
 
   /** Adds what is unaccounted for to the outbox, and returns the document's version. */
   audit(): Ranges {
-    clearTimeout(this.#timer);
+    this.#timer?.cancel();
     this.#timer = undefined;
     if (this.detached) return new Ranges();
     const version = this.local.version();
@@ -103,7 +103,7 @@ export class Ledger {
     this.apply(updates);
     this.confirm();
     // An update can also release imported ones that have waited for it, without an event.
-    this.#timer ??= unref(setTimeout(this.#auditAndReport, auditAfterMs));
+    this.#timer ??= new Timer(auditAfterMs, this.#auditAndReport, false);
   }
 
   /** Replaces the mirror with a downloaded one, which has these updates. */

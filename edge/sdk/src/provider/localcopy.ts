@@ -1,6 +1,7 @@
+import { now, Timer, unref } from "../clock.js";
 import { asError } from "../errors.js";
 import type { Pending, Storage } from "../storage.js";
-import { timeoutError, unref, within } from "../wait.js";
+import { timeoutError, within } from "../wait.js";
 import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
@@ -50,8 +51,8 @@ export class LocalCopy {
   #foreign = false; // the state is of another stream, so no reload would show this one's edits
   #closed = false;
   #uninformed: boolean; // neither an earlier provider nor the storage has told the ledger which document it has
-  #timer: { handle: ReturnType<typeof setTimeout>; due: number } | undefined;
-  #announcement: ReturnType<typeof setTimeout> | undefined;
+  #timer: Timer | undefined;
+  #announcement: Timer | undefined;
 
   constructor(
     private readonly storage: Storage,
@@ -112,11 +113,9 @@ export class LocalCopy {
   }
 
   syncSoon(ms = syncAfterMs(this.#stateBytes)): void {
-    const due = Date.now() + ms;
-    if (this.#closed || (this.#timer && this.#timer.due <= due)) return;
-    clearTimeout(this.#timer?.handle);
-    const handle = setTimeout(() => { this.#timer = undefined; void this.sync(); }, ms);
-    this.#timer = { handle: this.faults.current.storage ? unref(handle) : handle, due };
+    if (this.#closed || (this.#timer && this.#timer.due <= now() + ms)) return;
+    this.#timer?.cancel();
+    this.#timer = new Timer(ms, () => { this.#timer = undefined; void this.sync(); }, !this.faults.current.storage);
   }
 
   /** Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and does not wait for a storage that hangs. */
@@ -138,8 +137,8 @@ export class LocalCopy {
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    clearTimeout(this.#timer?.handle);
-    clearTimeout(this.#announcement);
+    this.#timer?.cancel();
+    this.#announcement?.cancel();
     if (this.#announcement !== undefined) this.#channel?.postMessage(null);
     this.#channel?.close();
     this.#unwatch?.();
@@ -267,11 +266,11 @@ export class LocalCopy {
 
   #announceSoon(): void {
     if (this.#closed) return;
-    this.#announcement ??= setTimeout(() => {
+    this.#announcement ??= new Timer(shareAfterMs, () => {
       this.#announcement = undefined;
       this.#channel?.postMessage(null);
       this.faults.changed.notify();
-    }, shareAfterMs);
+    });
   }
 
   #failed(error: unknown): void {

@@ -1,3 +1,4 @@
+import { unref } from "../clock.js";
 import { pauseAfter } from "../connection.js";
 import { asError, hasCode, hasStatus } from "../errors.js";
 import type { Channel } from "../follower.js";
@@ -6,7 +7,7 @@ import { statusIs } from "../proofs.js";
 import { takePresenceSlot } from "../slots.js";
 import type { Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
-import { Condition, Scope, unref } from "../wait.js";
+import { Condition, Scope } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 
 /** The states of this client and the others, as a CRDT library keeps them. Its updates may be lost, repeated and reordered. */

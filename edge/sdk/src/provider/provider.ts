@@ -1,3 +1,4 @@
+import { fireOverdue, watchdog } from "../clock.js";
 import type { Cancel } from "../connection.js";
 import type { Stream } from "../stream.js";
 import { Scope, within } from "../wait.js";
@@ -159,11 +160,13 @@ export class Provider {
     }
     this.#listeners.abort();
     const leaving = this.#presence?.stop();
-    const [{ failures }, deadline] = [faults, Date.now() + drainMs];
+    const [{ failures }, drain] = [faults, new Scope()];
+    const cancel = watchdog(drainMs, () => { drain.abort(); });
     const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.entries.some((entry) => entry.stored === "no"));
     const busy = (): boolean => session.writing || outbox.entries.some((entry) => !entry.flaw && !entry.refusal);
     if (session.phase === "offline" || faults.current.connection) session.retry();
-    while (busy() && hopeful() && Date.now() < deadline) await faults.changed.wait(undefined, deadline - Date.now());
+    while (busy() && hopeful() && !drain.signal.aborted) await faults.changed.wait(drain.signal);
+    cancel();
     session.stop();
     await this.#copy?.sync();
     this.#copy?.close();
@@ -219,6 +222,7 @@ export class Provider {
     addEventListener("online", () => { this.#session.retry(); }, { signal });
     addEventListener("offline", () => { this.#session.reconnect(); }, { signal });
     for (const event of ["pagehide", "visibilitychange"]) addEventListener(event, () => this.#ledger.audit(), { signal });
+    for (const event of ["visibilitychange", "focus"]) addEventListener(event, fireOverdue, { signal }); // the device may have slept
     addEventListener("pagehide", () => void this.#presence?.leave(), { signal });
     addEventListener("pageshow", () => { this.#presence?.resume(); }, { signal });
   }

@@ -1,3 +1,4 @@
+import { now } from "../clock.js";
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isErrorPage } from "../errors.js";
 import type { Channel } from "../follower.js";
@@ -75,11 +76,11 @@ export class Session {
     if (!this.copy?.loaded) this.ledger.audit();
     this.#enter("connecting");
     for (let failures = 0; !signal.aborted; failures++) {
-      const [attempt, began] = [(this.#attempt = new Scope(signal)), Date.now()];
+      const [attempt, began] = [(this.#attempt = new Scope(signal)), now()];
       const error = await this.#serve(attempt.signal).catch((thrown: unknown) => thrown);
       attempt.abort();
       this.ledger.following = false;
-      if (this.phase === "online" && Date.now() - began > this.#stream.backoff.maxDelay) failures = 0;
+      if (this.phase === "online" && now() - began > this.#stream.backoff.maxDelay) failures = 0;
       await this.#recover(error, failures);
     }
   }

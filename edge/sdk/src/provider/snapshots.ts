@@ -1,7 +1,8 @@
+import { now, Timer } from "../clock.js";
 import { hasStatus } from "../errors.js";
 import { type Head, isStart, type Stream } from "../stream.js";
 import { extensionUrl } from "../urls.js";
-import { sleep, unref } from "../wait.js";
+import { sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
 import type { Mirror } from "./mirror.js";
@@ -71,19 +72,19 @@ export class Snapshots {
       this.faults.failures++;
       this.faults.changed.notify();
       if (!isRefusal(error)) return sleep(this.stream.backoff.maxDelay, signal);
-      this.#notBefore = Date.now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
+      this.#notBefore = now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
       if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
     }).finally(() => {
       this.#busy = false;
       this.faults.changed.notify();
-      unref(setTimeout(() => { this.consider(mirror, to, signal); }));
+      new Timer(0, () => { this.consider(mirror, to, signal); }, false);
     });
   }
 
   #due({ received, snapshot: { size, updates, bytes, gap } }: Mirror): boolean {
     const every = this.options.snapshotEvery;
     if (gap || received.empty) return false; // a stream without a single operation may be no document
-    if (!this.#responsible || updates === 0 || every === Infinity || Date.now() < this.#notBefore) return false;
+    if (!this.#responsible || updates === 0 || every === Infinity || now() < this.#notBefore) return false;
     if (size === 0) return true; // a bucket's retention stops only at a snapshot
     return every === undefined ? bytes >= Math.max(size, minBytes) : updates >= every;
   }

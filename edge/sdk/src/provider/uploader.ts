@@ -1,3 +1,4 @@
+import { now } from "../clock.js";
 import { pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isAnswer, UnknownOutcomeError } from "../errors.js";
 import type { Stream } from "../stream.js";
@@ -57,7 +58,7 @@ export class Uploader {
     const { outbox } = this.ledger;
     // The stream may have been restored since the last run.
     for (const entry of outbox.entries) Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
-    let cutAt = Date.now() + cutAgainMs;
+    let cutAt = now() + cutAgainMs;
     while (!signal.aborted) {
       this.#resendDropped();
       const batch = this.#next();
@@ -71,14 +72,14 @@ export class Uploader {
       this.faults.set("connection", undefined);
       const refused = outbox.entries.filter((entry) => entry.refusal);
       const resendAt = refused.reduce((first, entry) => Math.min(first, entry.dropped?.resendAt ?? Infinity), Infinity);
-      if (Date.now() >= resendAt) {
+      if (now() >= resendAt) {
         for (const entry of refused) if (entry.dropped?.resendAt === resendAt) [entry.refusal, entry.dropped.resendAt] = [undefined, Infinity];
         this.faults.changed.notify();
-      } else if (refused.length > 0 && Date.now() >= cutAt) {
-        cutAt = Date.now() + cutAgainMs;
+      } else if (refused.length > 0 && now() >= cutAt) {
+        cutAt = now() + cutAgainMs;
         for (const entry of refused) this.ledger.cut(entry, this.#limit);
       } else {
-        await this.faults.changed.wait(signal, refused.length > 0 ? Math.min(cutAgainMs, resendAt - Date.now()) : undefined, false);
+        await this.faults.changed.wait(signal, refused.length > 0 ? Math.min(cutAgainMs, resendAt - now()) : undefined, false);
       }
     }
   }
@@ -169,7 +170,7 @@ export class Uploader {
     for (const entry of dropped) {
       const times = (entry.dropped?.times ?? 0) + 1;
       const again = outbox.add(entry.update, { ranges: entry.ranges }, identity);
-      again.dropped = { times, resendAt: Date.now() + Math.min(this.stream.backoff.maxDelay * 2 ** (times - 2), maxResendMs) };
+      again.dropped = { times, resendAt: now() + Math.min(this.stream.backoff.maxDelay * 2 ** (times - 2), maxResendMs) };
       if (times > 1) again.refusal = new Error("the stream does not show an update that it has acknowledged twice");
     }
     if (dropped.size === 0) return;

@@ -1,3 +1,4 @@
+import { now, Timer, watchdog } from "../clock.js";
 import type { Connection } from "../connection.js";
 import { hasCode } from "../errors.js";
 import { json } from "../media.js";
@@ -26,8 +27,8 @@ export class Lease {
   readonly #keeping: Promise<void>;
   #ending = false;
   #renewedAt = 0;
-  #expiry: ReturnType<typeof setTimeout> | undefined;
-  #release: ReturnType<typeof setTimeout> | undefined;
+  #expiry: Timer | undefined;
+  #cancelRelease: (() => void) | undefined;
 
   /** `sentAt` is when the claim was sent. `onError` gets the loss of the lease, and each refused ack with its stream. */
   constructor(
@@ -47,7 +48,7 @@ export class Lease {
 
   /** Reports whether work may go on. It reads the clock, because timers are late after a blocked or suspended process. */
   held(): boolean {
-    if (Date.now() >= this.#renewedAt + this.claim.lease_ttl_ms) this.#expire();
+    if (now() >= this.#renewedAt + this.claim.lease_ttl_ms) this.#expire();
     return !this.#lost.signal.aborted && !this.stop.aborted;
   }
 
@@ -69,14 +70,14 @@ export class Lease {
     if (this.stop.aborted) this.#stopped();
     await this.#keeping;
     this.stop.removeEventListener("abort", this.#stopped);
-    clearTimeout(this.#expiry);
-    clearTimeout(this.#release);
+    this.#expiry?.cancel();
+    this.#cancelRelease?.();
   }
 
   /** Renewals go on until `end`, so that no other worker begins while handlers are still running. */
   readonly #stopped = (): void => {
     for (const holder of this.#holders) holder.abort(this.stop.reason);
-    if (this.#ending) this.#release ??= setTimeout(() => { this.#lose(timeoutError("the release of the lease")); }, releaseMs);
+    if (this.#ending) this.#cancelRelease ??= watchdog(releaseMs, () => { this.#lose(timeoutError("the release of the lease")); });
   };
 
   async #keep(): Promise<void> {
@@ -85,7 +86,7 @@ export class Lease {
       done = this.#ending;
       const acks = Array.from(this.#acks, ([stream, offset]) => ({ stream, offset }));
       this.#acks.clear();
-      if (done || acks.length > 0 || Date.now() - this.#renewedAt >= this.claim.lease_ttl_ms / 3) await this.#send(acks, done);
+      if (done || acks.length > 0 || now() - this.#renewedAt >= this.claim.lease_ttl_ms / 3) await this.#send(acks, done);
     }
   }
 
@@ -94,7 +95,7 @@ export class Lease {
     const body = JSON.stringify({ wake_id: this.claim.wake_id, generation: this.claim.generation, acks, done });
     try {
       await this.#connection.retry(signal, async () => {
-        const sentAt = Date.now();
+        const sentAt = now();
         await this.#connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal, proof: bodyHas("ok") });
         this.#renewed(sentAt);
       });
@@ -112,8 +113,8 @@ export class Lease {
   /** The server starts the lease after the request was sent, so it ends here first. */
   #renewed(sentAt: number): void {
     this.#renewedAt = sentAt;
-    clearTimeout(this.#expiry);
-    this.#expiry = setTimeout(() => { this.#expire(); }, Math.max(0, sentAt + this.claim.lease_ttl_ms - Date.now()));
+    this.#expiry?.cancel();
+    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => { this.#expire(); });
   }
 
   #expire(): void {

@@ -1,4 +1,5 @@
 import type { Client } from "../client.js";
+import { now } from "../clock.js";
 import { type Connection, pauseAfter } from "../connection.js";
 import { hasCode, isAnswer, isErrorPage, isTemporary } from "../errors.js";
 import { json } from "../media.js";
@@ -117,7 +118,7 @@ export class Worker<T> {
   /** Returns a claim and the time of its request, unless there is no work or another worker has it. A stop waits briefly for the answer, to release the lease. */
   async #claim(): Promise<[Claim, number] | undefined> {
     this.#scope.signal.throwIfAborted();
-    const [sentAt, body, request] = [Date.now(), JSON.stringify({ worker: this.#options.worker }), new Scope()];
+    const [sentAt, body, request] = [now(), JSON.stringify({ worker: this.#options.worker }), new Scope()];
     const giveUp = (): void => { void sleep(releaseMs, request.signal).then(() => { request.abort(); }); };
     this.#scope.signal.addEventListener("abort", giveUp);
     try {
