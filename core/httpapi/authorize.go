@@ -48,12 +48,20 @@ func ask(policy access.Policy, r *http.Request, op access.Operation, name string
 	invalid, _ := r.Context().Value(refusalKey{}).(error)
 	switch {
 	case hidden:
-		return access.Grant{}, hiddenError{cmp.Or(invalid, stream.ErrNotFound)}
+		return access.Grant{}, hiddenError{cmp.Or(invalid, asNotFound(err))}
 	case err == nil && invalid != nil:
 		grant.End()
 		return access.Grant{}, invalid
 	}
 	return grant, err
+}
+
+// asNotFound returns the error that a client gets for access.ErrHidden. It keeps the reason for a signed URL's holder.
+func asNotFound(hidden error) error {
+	if uncovered, ok := errors.AsType[*access.Uncovered](hidden); ok {
+		return &access.Uncovered{Err: stream.ErrNotFound, Reason: uncovered.Reason}
+	}
+	return stream.ErrNotFound
 }
 
 // hiddenError marks the error for a client that may not know whether the stream exists.

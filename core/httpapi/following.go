@@ -29,7 +29,7 @@ func newFollowServer(o *Options) *follow.Server {
 		Feed: o.Changes, Reader: o.Reader, Present: o.Present, Lister: o.Buckets, Awareness: o.Awareness, Heartbeat: o.Heartbeat, Queued: o.Queued,
 		Explain: func(name stream.Name, err error) follow.Problem {
 			if errors.Is(err, access.ErrHidden) || isUnknownToEarlierNode(name, err, o.Level) {
-				err = stream.ErrNotFound
+				err = asNotFound(err)
 			}
 			p := problemOf(err)
 			if p.Status == http.StatusInternalServerError {

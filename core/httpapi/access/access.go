@@ -237,6 +237,17 @@ var (
 	ErrThrottled = errors.New("too many requests of this client")
 )
 
+// Uncovered is the refusal of a request that its valid signed URL does not cover.
+type Uncovered struct {
+	Err    error  // ErrDenied, ErrHidden, or the "not found" that an API reports for ErrHidden
+	Reason string // shown to the client; the same whether or not the stream exists
+}
+
+func (e *Uncovered) Error() string { return e.Err.Error() + ": " + e.Reason }
+
+// Unwrap returns e.Err.
+func (e *Uncovered) Unwrap() error { return e.Err }
+
 // Unauthenticated is the refusal of a request without a valid credential.
 type Unauthenticated struct {
 	Challenge string // value of WWW-Authenticate, such as `Bearer realm="ursula"`

@@ -107,6 +107,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		if err = who.grants.Decide(op, name); errors.Is(err, access.ErrHidden) && g.isVisibleToAll(s, op, name) {
 			err = access.ErrDenied
 		}
+		err = who.grants.Explain(err, op, name)
 	}
 	further := access.IsFurther(r)
 	var acquired entries

@@ -46,7 +46,7 @@ type Grants struct {
 	prefix        grant // set only by a signed URL for a prefix; the prefix may end in the middle of a path segment
 	subscriptions []subscriptionGrant
 	administer    bool
-	single        bool // set by a signed URL for one stream; denies ReadAll, even if the stream's name has wildcards
+	only          *Only // the claims of a signed URL, or nil
 }
 
 // Decide returns nil if the principal may perform op on the named resource. The arguments are those of
@@ -66,7 +66,7 @@ func (g *Grants) Decide(op access.Operation, name string) error {
 	case access.Subscribe:
 		return allowedIf(g.maySubscribe(name))
 	case access.ReadAll:
-		if g.single {
+		if g.only != nil && !g.only.Prefix { // even if the stream's name has wildcards
 			return access.ErrDenied
 		}
 	case access.Manage:

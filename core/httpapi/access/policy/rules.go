@@ -48,13 +48,16 @@ func (r *Rules) Administered() bool { return r.administered }
 // Grants returns what a principal may do. A nil principal is a client without a credential.
 func (r *Rules) Grants(who *Principal) *Grants {
 	g := &Grants{}
+	if who != nil {
+		g.only = who.Only
+	}
 	if who != nil && who.Only != nil && who.Only.Prefix {
 		grants := who.Only.grants()
 		g.prefix, g.streams = grants[0], grants[1:]
 		return g
 	}
 	if who != nil && who.Only != nil {
-		g.streams, g.single = who.Only.grants(), true
+		g.streams = who.Only.grants()
 		return g
 	}
 	g.streams = append(g.streams, r.public...)
@@ -149,7 +152,7 @@ func (o *Only) grants() []grant {
 }
 
 // Signed reports whether the permissions in g come from a signed URL.
-func (g *Grants) Signed() bool { return g.single || g.prefix.may != 0 }
+func (g *Grants) Signed() bool { return g.only != nil }
 
 // EachBucket is the value of Limit.Bucket for a limit that has a separate budget for each bucket.
 const EachBucket = anyBucket
