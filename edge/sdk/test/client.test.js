@@ -112,6 +112,25 @@ test("a signed URL is renewed, and grants nothing else", async (t) => {
   await assert.rejects(signToken(secret, { prefix: "" }), TypeError);
 });
 
+test("a mistake in signing is named", async () => {
+  for (const mistake of [{ seconds: "600" }, { seconds: Infinity }, { seconds: NaN }, { may: "read" }, { may: ["write"] }, { may: [] }]) {
+    await assert.rejects(signToken(secret, { name: "a", ...mistake }), TypeError);
+  }
+  const prefix = `${fresh()}/`;
+  await create(`${prefix}a`, json);
+  const refusal = async (permission, request) => {
+    const { status, detail } = await request(new Bucket(server, { token: await signToken(secret, permission) })).catch((error) => error);
+    return `${status} ${detail.replaceAll(prefix, "").replaceAll(" of the built-in bucket", "").replace(/.*the signed URL /, "")}`;
+  };
+  const append = (name) => (user) => user.stream(prefix + name).append("1", { contentType: json });
+  assert.equal(await refusal({ prefix }, append("a")), '403 grants read on the prefix "", but the request needs append on the stream "a"');
+  assert.equal(await refusal({ name: `${prefix}a` }, (user) => user.list(prefix).next()), '403 grants read on the stream "a", but the request needs read on the prefix ""');
+  for (const name of ["a", "missing"]) {
+    assert.equal(await refusal({ name: `${prefix}a`, bucket: "other", may: ["read", "append"] }, append(name)),
+      `404 grants read, append on the stream "a" of the bucket "other", but the request needs append on the stream "${name}"`);
+  }
+});
+
 test("a silent connection is replaced", async () => {
   const stream = await create(fresh(), json, "1");
   let calls = 0;
