@@ -2,6 +2,7 @@
 //
 // The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can start over after any failure and skip
 // what it has, and it can tell a complete answer from a cut one.
+import { now } from "./clock.js";
 import { hasStatus } from "./errors.js";
 import type { Cancel, Stream } from "./index.js";
 
@@ -28,6 +29,9 @@ const contentType = "application/json";
 const markType = "data-ursula";
 const heartbeatMs = 2000;
 const silenceMs = 3 * heartbeatMs;
+
+/** A reader waits in steps of this length. A step that takes longer, as in a frozen or sleeping page, counts only this much. */
+const stepMs = 1000;
 
 /** The writer stops reading from the model while this many characters wait for an append. */
 const maxBatch = 256 * 1024;
@@ -175,6 +179,8 @@ export interface ChatRequest {
   chatId: string;
   abortSignal?: AbortSignal;
   headers?: Record<string, string> | Headers;
+  /** The conversation, in requests that start an answer. */
+  messages?: readonly { role: string }[];
 }
 
 /** The AI SDK's `ChatTransport`, without a dependency on its types. */
@@ -185,7 +191,7 @@ export interface Transport<Send extends ChatRequest, C extends Chunk> {
 }
 
 export interface ResumeOptions {
-  /** How long an answer may make no progress, heartbeats included, before it fails. The default is two minutes. */
+  /** How long an answer may make no progress, heartbeats included, before it fails. The default is two minutes. Time in which the page does not run is not counted. */
   giveUpMs?: number;
   /** Called with true when the answer is silent for 6 s or reconnecting fails, and with false when that is over. */
   onStalled?: (stalled: boolean) => void;
@@ -195,7 +201,10 @@ export interface ResumeOptions {
 const answerOf = (request: ChatRequest): string | null => new Headers(request.headers).get(answerHeader);
 
 function withAnswer<R extends ChatRequest>(request: R, answer: string): R {
-  return answerOf(request) === null ? { ...request, headers: { ...Object.fromEntries(new Headers(request.headers)), [answerHeader]: answer } } : request;
+  if (answerOf(request) === answer) return request;
+  const others = new Headers(request.headers);
+  others.delete(answerHeader);
+  return { ...request, headers: { ...Object.fromEntries(others), [answerHeader]: answer } };
 }
 
 /** Closes a connection that nobody waits for any more, once it is open. */
@@ -210,7 +219,8 @@ class Reader<C extends Chunk> {
   readonly #giveUpMs: number;
   #connection: ReadableStreamDefaultReader<C> | undefined;
   #next = 0;
-  #progressAt = performance.now();
+  /** How long it has waited since the last new chunk, while the page was running. */
+  #idleMs = 0;
   #failures = 0;
   #error: unknown;
   #stalled = false;
@@ -256,9 +266,11 @@ class Reader<C extends Chunk> {
 
   async #start(sent: Promise<ReadableStream<C>>): Promise<void> {
     try {
-      if ((await within(silenceMs, sent, this.#signal)) === timedOut) this.#report(true);
-      const stream = await within(this.#timeLeft(), sent, this.#signal);
-      if (stream === timedOut) throw this.#lost();
+      let stream = await this.#wait(silenceMs, sent);
+      for (; stream === timedOut; stream = await this.#wait(stepMs, sent)) {
+        this.#report(true);
+        if (this.#idleMs >= this.#giveUpMs) throw this.#lost();
+      }
       this.#connection = stream.getReader();
     } catch (error) {
       discard(sent);
@@ -269,7 +281,6 @@ class Reader<C extends Chunk> {
 
   /** Returns the next chunk of the model, or the last chunk of the stream. */
   async #read(): Promise<Stored> {
-    this.#progressAt = performance.now(); // a slow consumer is no lack of progress
     for (;;) {
       if (!this.#connection && !(await this.#connect())) throw new Error("The answer no longer exists.");
       const stored = await this.#receive();
@@ -280,8 +291,7 @@ class Reader<C extends Chunk> {
       if (seq === 0) this.#identify(chunk);
       if (seq < this.#next) continue;
       this.#next++;
-      this.#progressAt = performance.now();
-      this.#failures = 0;
+      this.#idleMs = this.#failures = 0;
       this.#report(false);
       if (chunk.type !== markType) return chunk;
     }
@@ -290,14 +300,14 @@ class Reader<C extends Chunk> {
   /** Makes later connections ask for the same answer, and checks that they got it. */
   #identify(first: Stored): void {
     const { answer } = first.data as { answer: string };
+    if ((answerOf(this.request) ?? answer) !== answer) throw new Error(`The backend returned another answer than the one in ${answerHeader}.`);
     this.request = withAnswer(this.request, answer);
-    if (answerOf(this.request) !== answer) throw new Error(`The backend returned another answer than the one in ${answerHeader}.`);
   }
 
   /** Returns nothing, and disconnects, if the connection fails, ends or falls silent. */
   async #receive(): Promise<Stored | undefined> {
     try {
-      const next = this.#connection && (await within(silenceMs, this.#connection.read(), this.#signal));
+      const next = this.#connection && (await this.#wait(silenceMs, this.#connection.read()));
       if (next === timedOut) this.#report(true);
       else if (next?.value) return next.value;
     } catch (error) {
@@ -312,15 +322,15 @@ class Reader<C extends Chunk> {
   async #connect(): Promise<boolean> {
     for (; ; this.#failures++) {
       this.#signal.throwIfAborted();
-      if (this.#timeLeft() <= 0 && this.#failures > 1) throw this.#lost(); // a page that has slept gets one attempt
       if (this.#failures > 1) {
+        if (this.#idleMs >= this.#giveUpMs) throw this.#lost();
         this.#report(true);
-        await pause(Math.random() * Math.min(50 * 2 ** this.#failures, 3000), this.#signal);
+        await this.#wait(Math.random() * Math.min(50 * 2 ** this.#failures, 3000), new Promise(() => undefined));
       }
       const attempt = this.reconnect(this.request);
       try {
         // The official client retries a server that is down by itself, ever more slowly, and cannot be aborted.
-        const stream = await within(silenceMs * Math.min(this.#failures + 1, 5), attempt, this.#signal);
+        const stream = await this.#wait(silenceMs * Math.min(this.#failures + 1, 5), attempt);
         if (stream !== timedOut) {
           this.#connection = stream?.getReader();
           return stream !== null;
@@ -332,8 +342,13 @@ class Reader<C extends Chunk> {
     }
   }
 
-  #timeLeft(): number {
-    return this.#progressAt + this.#giveUpMs - performance.now();
+  /** Is `within`, and counts the time as idle. */
+  async #wait<T>(ms: number, work: Promise<T>): Promise<T | typeof timedOut> {
+    for (const end = now() + ms; ; ) {
+      const began = now();
+      const result = await within(Math.min(end - began, stepMs), work, this.#signal).finally(() => (this.#idleMs += Math.min(now() - began, stepMs)));
+      if (result !== timedOut || now() >= end) return result;
+    }
   }
 
   #lost(): Error {
@@ -362,14 +377,18 @@ class Reader<C extends Chunk> {
  * answer ends without an error only if it is complete.
  *
  * Requests name their answer in the header `Answer-Id`. A new answer gets a random ID, unless the request has that header.
+ * The AI SDK sends a question's headers again with the results of client-side tools. That follow-up is a new answer, with a random ID.
  */
 export function resumable<Send extends ChatRequest, C extends Chunk>(transport: Transport<Send, C>, options: ResumeOptions = {}): Transport<Send, C> {
   const reader = (request: ChatRequest): Reader<C> => new Reader((again) => transport.reconnectToStream(again), request, options);
+  let named: string | null = null; // the ID that the application gave with the last request
   return {
     resumeStreamIsReplay: true,
     reconnectToStream: (request) => reader(request).open(),
     async sendMessages(unnamed) {
-      const request = withAnswer(unnamed, randomId());
+      const followUp = unnamed.messages?.at(-1)?.role === "assistant" && answerOf(unnamed) === named;
+      named = answerOf(unnamed);
+      const request = withAnswer(unnamed, (followUp ? null : named) ?? randomId());
       return (await reader(request).open(transport.sendMessages(request))) as ReadableStream<C>;
     },
   };

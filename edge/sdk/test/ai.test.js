@@ -82,6 +82,27 @@ test("a refused question fails at once, and one that never arrived keeps its err
   assert.match(offline.asked.join(), /^(\w{32}),\1$/);
 });
 
+test("the time that a page sleeps does not count towards giving up", async (t) => {
+  const stored = await written(streamOf(words));
+  const transport = scripted(streamOf(stored.slice(0, 2)), ...Array(3).fill(new TypeError("offline")), streamOf(stored));
+  const { reconnectToStream } = transport;
+  const [running, wall] = [performance.now.bind(performance), Date.now];
+  const slept = () => (transport.asked.length > 1 ? 3_600_000 : 0);
+  t.mock.method(performance, "now", () => running() + slept());
+  t.mock.method(Date, "now", () => wall() + slept());
+  transport.reconnectToStream = async (request) => (await null, reconnectToStream(request));
+  assert.deepEqual(await all(await resume(transport)), words);
+});
+
+test("a follow-up with a tool's result is a new answer, though it repeats the question's headers", async () => {
+  const transport = scripted(new Error("refused"));
+  const chat = resumable(transport);
+  for (const [role, id] of [["user", "q1"], ["user", "q1"], ["assistant", "q1"], ["assistant", "q1"], ["assistant", "own"]]) {
+    await assert.rejects(chat.sendMessages({ chatId: "c", headers: { "answer-id": id }, messages: [{ role }] }), /refused/);
+  }
+  assert.match(transport.asked.join(), /^q1,q1,(\w{32}),(?!\1)\w{32},own$/);
+});
+
 test("a failing source ends its answer with an error that has no details", async () => {
   const stream = await create(fresh(), json);
   await assert.rejects(writeAnswer(stream, streamOf(words, new Error("secret"))), /secret/);
