@@ -9,7 +9,10 @@ import { Scope, sleep } from "./wait.js";
 export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
   token?: string;
-  /** Returns a new token or signed URL. It is called while there is none, and after a 401. If it fails or times out, the request is retried. */
+  /**
+   * Returns a new token or signed URL. It is called while there is none, and after a 401. If it fails or times out, the request is
+   * retried, unless it throws an `UrsulaError` with a status such as 401.
+   */
   renew?: () => string | Promise<string>;
   /** How temporary failures are retried. By default after 100 ms to 5 s: appends for a minute, everything else forever. */
   backoff?: Partial<BackoffOptions>;

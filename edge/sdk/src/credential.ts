@@ -1,3 +1,5 @@
+import { now } from "./clock.js";
+import { asError, UrsulaError } from "./errors.js";
 import { abortable, within } from "./wait.js";
 
 export type Renew = () => string | Promise<string>;
@@ -12,11 +14,15 @@ function tokenOf(tokenOrUrl: string): string {
   return token;
 }
 
+/** `fetch` reports a network error as a `TypeError`. An `UrsulaError` is judged by its status. */
+const mayBeOutage = (error: Error): boolean => error instanceof TypeError || error instanceof UrsulaError || ["AbortError", "NetworkError", "TimeoutError"].includes(error.name);
+
 /** A bearer token that concurrent requests renew together. */
 export class Credential {
   #token: string;
   #renewal: Promise<void> | undefined;
   #renewedAt = -Infinity;
+  readonly #refusals = new WeakSet<Error>();
 
   constructor(
     token: string,
@@ -30,6 +36,11 @@ export class Credential {
     return this.renew !== undefined;
   }
 
+  /** Reports whether an error is `renew`'s refusal to give a credential, as when the user has signed out. */
+  refusedWith(error: unknown): boolean {
+    return error instanceof Error && this.#refusals.has(error);
+  }
+
   /** Returns the token, which is empty if there is none. It renews one that is missing or was `refused`. */
   async token(signal?: AbortSignal | null, refused = ""): Promise<string> {
     if (this.renew && this.#token === refused) await abortable(this.#renewed(this.renew), signal);
@@ -38,16 +49,25 @@ export class Credential {
 
   /** Renews the token in the background, because a newer one may have a permission that this one lacks. */
   doubt(): void {
-    if (this.renew && Date.now() - this.#renewedAt >= doubtEveryMs) this.#renewed(this.renew).catch(() => undefined);
+    if (this.renew && now() - this.#renewedAt >= doubtEveryMs) this.#renewed(this.renew).catch(() => undefined);
   }
 
   /** After the timeout the next request calls `renew` again. A token that arrives later is still used. */
   #renewed(renew: Renew): Promise<void> {
     const run = async (): Promise<void> => {
-      this.#renewedAt = Date.now();
+      this.#renewedAt = now();
       const before = this.#token;
-      const token = tokenOf(await renew());
-      if (this.#token === before) this.#token = token;
+      let answered = false;
+      try {
+        const given = await renew();
+        answered = true;
+        const token = tokenOf(given);
+        if (this.#token === before) this.#token = token;
+      } catch (thrown) {
+        const error = asError(thrown);
+        if (answered || !mayBeOutage(error)) this.#refusals.add(error);
+        throw error;
+      }
     };
     return (this.#renewal ??= within(this.timeoutMs, "renew", run()).finally(() => (this.#renewal = undefined)));
   }

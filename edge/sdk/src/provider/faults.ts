@@ -1,3 +1,4 @@
+import type { Credential } from "../credential.js";
 import { asError, hasStatus, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
 import { Condition } from "../wait.js";
 
@@ -17,8 +18,13 @@ export class Faults {
 
   constructor(
     private readonly onError: (error: unknown) => void,
-    private readonly renewable: boolean,
+    private readonly credential: Credential,
   ) {}
+
+  /** The server's current refusal of reads. That of `renew` does not count, because it may be an outage of the backend. */
+  get readRefusal(): Error | undefined {
+    return this.credential.refusedWith(this.current.read) ? undefined : this.current.read;
+  }
 
   readonly report = (error: unknown): void => {
     try {
@@ -39,11 +45,12 @@ export class Faults {
 
   /** Records a failed request, and reports whether a retry cannot cure it. */
   failed(kind: "read" | "write", error: unknown): boolean {
-    const permanent = isRefusal(error) && !isErrorPage(error) && !(error.status === 401 && this.renewable);
+    const permanent = isRefusal(error) && !isErrorPage(error) && !(error.status === 401 && this.credential.renewable);
     this.failures++;
     if (permanent) this.permanent = { error };
-    this.set(isRefusal(error) ? kind : "connection", error);
-    if (isRefusal(error)) this.set("connection", undefined);
+    const refused = isRefusal(error) || this.credential.refusedWith(error);
+    this.set(refused ? kind : "connection", error);
+    if (refused) this.set("connection", undefined);
     this.changed.notify();
     return permanent;
   }

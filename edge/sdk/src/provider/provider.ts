@@ -43,7 +43,7 @@ export class Provider {
     const report = (error: unknown): void => {
       if (this.#session.phase !== "stopped") (options.onError ?? console.error)(error);
     };
-    const faults = (this.#faults = new Faults(report, stream.client.connection.credential.renewable));
+    const faults = (this.#faults = new Faults(report, stream.client.connection.credential));
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
     const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (updates) => this.#copy?.dependencies.received(updates)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
@@ -58,7 +58,7 @@ export class Provider {
   get loaded(): Promise<void> {
     if (this.#session.loaded) return Promise.resolve();
     if (!this.#loading) {
-      this.#loading = this.#until(() => this.#session.loaded, () => this.#faults.current.read).finally(() => (this.#loading = undefined));
+      this.#loading = this.#until(() => this.#session.loaded, () => this.#faults.readRefusal).finally(() => (this.#loading = undefined));
       this.#loading.catch(() => undefined); // it has been reported, and callers need not wait for it
     }
     return this.#loading;
