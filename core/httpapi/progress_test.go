@@ -74,7 +74,7 @@ const largeUnit = 1 << 20
 func serveLargeUnits(t *testing.T, version int) (*Handler, *http.Client) {
 	st, settings := httpapitest.New(), new(sameSettings)
 	settings.Store(&namespace.Settings{MessageOffsets: true, Yjs: true})
-	h := newHandler(st, func(o *Options) { o.Reader, o.Settings, o.Uncompressed = folded.Reader{Reader: st}, settings, true })
+	h := newHandler(st, func(o *Options) { o.Reader, o.Settings, o.Uncompressed = folded.NewReader(st), settings, true })
 	apply := func(c stream.Command) stream.Result {
 		do := st.Change
 		if c.Op == stream.OpCreate {
