@@ -45,5 +45,5 @@ func TestAWakeStreamIsReplacedOnAnotherNode(t *testing.T) {
 	must(client.Delete(t.Context(), "wakes"))
 	must(client.Create(t.Context(), "wakes", nil, asJSON))
 	expect("wakes", `"stream":"jobs/1"`, 0)
-	expect(sub, `"status":"active"}`, 0)
+	expect(sub, `"status":"active","backlog"`, 0)
 }
