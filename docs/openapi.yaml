@@ -1002,6 +1002,7 @@ paths:
             `closed`, and has the bytes, if any, in `messages`, `text` or `base64`. `error` ends one stream, and has the
             `status`, `code` and `detail` of a GET, and after a 410 `next_offset`. `delayed` has the same for a read that the
             server repeats. `awareness` has `awareness`, `next_offset` and, except in the first of a channel, one message in `base64`.
+            A message from before the request also has `age_ms`.
           content:
             text/event-stream:
               schema: { type: string }

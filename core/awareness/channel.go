@@ -25,6 +25,7 @@ const (
 type Message struct {
 	Position uint64 // a reader at this position has had the message
 	Data     []byte
+	Age      time.Duration // for how long it had been retained when its Reader was opened; 0 if it came later
 }
 
 // retained is a message in a channel.
@@ -93,7 +94,7 @@ func (c *channel) add(s *sender, p *packet, now time.Time) bool {
 		return false
 	}
 	c.last = max(c.last+1, p.value)
-	c.messages, c.bytes = append(c.messages, retained{Message{c.last, p.data}, s, now, size}), c.bytes+size
+	c.messages, c.bytes = append(c.messages, retained{Message{Position: c.last, Data: p.data}, s, now, size}), c.bytes+size
 	c.wake()
 	return true
 }

@@ -218,6 +218,20 @@ func TestMessagesAreRetainedBriefly(t *testing.T) {
 	})
 }
 
+func TestRetainedMessagesHaveAnAge(t *testing.T) {
+	simulate(t, func(n *network) {
+		s := n.node()
+		posted := time.Now()
+		s.post(cursors(), "ann", "1")
+		time.Sleep(25*time.Second - time.Since(posted))
+		r := s.open(cursors(), "reader", Earliest)
+		defer r.Close()
+		s.post(cursors(), "ann", "2")
+		b := r.Next(10)
+		n.expect(fmt.Sprint(b.Messages[0].Age, b.Messages[1].Age), "25s 0s")
+	})
+}
+
 func TestLookupsAreReused(t *testing.T) {
 	simulate(t, func(n *network) {
 		s := n.node()

@@ -30,6 +30,7 @@ type Reader struct {
 	channel *channel
 	wake    func()
 	at      uint64
+	opened  time.Time
 }
 
 // Open returns a reader, which the caller must close. Unless something fails, the reader gets the messages that are
@@ -42,7 +43,7 @@ func (h *Hub) Open(ctx context.Context, read Read) (*Reader, error) {
 	}
 	var listening *probe
 	err := h.use(ctx, read.Client, read.Key, trust, func(c *channel, now time.Time) error {
-		if r.channel, r.at = c, read.From; r.at > max(c.last, clock(now.Add(maxSkew))) {
+		if r.channel, r.at, r.opened = c, read.From, now; r.at > max(c.last, clock(now.Add(maxSkew))) {
 			r.at = c.last
 		}
 		c.last = max(c.last, r.at)
@@ -79,6 +80,7 @@ func (r *Reader) Next(limit int) (b Batch) {
 		if b.More = b.Bytes > 0 && b.Bytes+len(m.Data) > limit; b.More {
 			return b
 		}
+		m.Age = max(0, r.opened.Sub(m.arrived))
 		b.Messages, b.Bytes, r.at = append(b.Messages, m.Message), b.Bytes+len(m.Data), m.Position
 	}
 	r.at, b.Dropped = c.last, c.dropped

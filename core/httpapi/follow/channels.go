@@ -134,11 +134,12 @@ type message struct {
 	Channel string `json:"awareness"`
 	Next    string `json:"next_offset"`
 	Data    []byte `json:"base64,omitempty"`
+	AgeMs   int64  `json:"age_ms,omitempty"`
 }
 
 func (cs *channels) send(ln *listener, m awareness.Message) {
 	ln.From = m.Position
-	cs.list.conn.event("awareness", message{ln.Key.Stream.Path(), ln.Key.Channel, stream.Offset{Position: m.Position}.String(), m.Data})
+	cs.list.conn.event("awareness", message{ln.Key.Stream.Path(), ln.Key.Channel, stream.Offset{Position: m.Position}.String(), m.Data, m.Age.Milliseconds()})
 }
 
 // mayRead is List.mayRead for a channel.
