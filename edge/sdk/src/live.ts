@@ -55,6 +55,7 @@ export function listRequest(listing: string, entries: readonly { name: string; o
 interface ListEvent<T> {
   stream_id: string;
   awareness?: string;
+  age_ms?: number;
   next_offset: string;
   content_type?: string;
   up_to_date?: true;
@@ -68,7 +69,7 @@ interface ListEvent<T> {
 }
 
 /** An event of a list about a stream's awareness channel: that the server listens to it, a message, or a failure. */
-export type ChannelEvent = { name: string } & ({ type: "open"; offset: string } | { type: "message"; offset: string; message: Uint8Array } | { type: "error" | "delayed"; error: UrsulaError });
+export type ChannelEvent = { name: string } & ({ type: "open"; offset: string } | { type: "message"; offset: string; message: Uint8Array; ageMs: number } | { type: "error" | "delayed"; error: UrsulaError });
 
 /** Parses an event of a list, if it is about a channel. */
 export function channelEvent({ event, data }: EventSourceMessage): ChannelEvent | undefined {
@@ -77,7 +78,7 @@ export function channelEvent({ event, data }: EventSourceMessage): ChannelEvent 
   const [name, offset] = [e.stream_id, e.next_offset];
   if (e.awareness === undefined) return undefined;
   if (event !== "awareness") return { type: event, name, error: new UrsulaError(e.status, e.code, e.detail ?? "") };
-  return e.base64 === undefined ? { type: "open", name, offset } : { type: "message", name, offset, message: fromBase64(e.base64) };
+  return e.base64 === undefined ? { type: "open", name, offset } : { type: "message", name, offset, message: fromBase64(e.base64), ageMs: e.age_ms ?? 0 };
 }
 
 /** Parses a `data`, `error` or `delayed` event of a list. Only the first batch of a stream has a content type. */
