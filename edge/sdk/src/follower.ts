@@ -13,7 +13,8 @@ export interface Channel {
   offset: string;
   /** A response carries the channel, so its server supports presence. */
   opened(): void;
-  receive(message: Uint8Array): void;
+  /** `ageMs` is for how long the server has retained the message. Older servers do not say, so it is 0. */
+  receive(message: Uint8Array, ageMs: number): void;
   /** No messages arrive until the next `opened`. Without a reason, the stream's own read has ended. */
   lost(reason?: unknown): void;
 }
@@ -221,6 +222,6 @@ function deliverPresence(group: Map<string, Reader>, reader: Reader | undefined,
   const { channel } = reader;
   if (event.type === "open" || event.type === "message") channel.offset = event.offset;
   if (event.type === "open") channel.opened();
-  if (event.type === "message") channel.receive(event.message);
+  if (event.type === "message") channel.receive(event.message, event.ageMs);
   if (event.type === "error") channel.lost(hasStatus(event.error, 401, 403, 404, 410) ? undefined : event.error); // the stream gets those too
 }

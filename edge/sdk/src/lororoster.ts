@@ -1,6 +1,5 @@
 import type { EphemeralStore, Value } from "loro-crdt";
-import type { Roster } from "./provider/presence.js";
-import { unref } from "./clock.js";
+import { greeting, type Message, type Roster } from "./provider/presence.js";
 
 /** For each store that has had a provider, the keys that other clients set last. A later provider must not take them for its own. */
 const imported = new WeakMap<EphemeralStore, Set<string>>();
@@ -14,12 +13,14 @@ const defaultTimeoutMs = 30_000;
  */
 export class LoroRoster implements Roster {
   readonly channel = "loro";
+  readonly timeoutMs: number;
   /** With their values, because a key times out while the timers of a hidden page are slow. */
   readonly #own = new Map<string, Value>();
   readonly #deleted = new Set<string>();
   readonly #imported: Set<string>;
 
   constructor(private readonly store: EphemeralStore) {
+    this.timeoutMs = (store as unknown as { timeout?: number }).timeout ?? defaultTimeoutMs;
     this.#imported = new Set(store.keys().filter((key) => imported.get(store)?.has(key)));
     imported.set(store, this.#imported);
     for (const key of store.keys()) if (!this.#imported.has(key)) this.#own.set(key, store.get(key));
@@ -38,13 +39,8 @@ export class LoroRoster implements Roster {
       for (const key of removed) this.#deleted.add(key);
       changed();
     });
-    const { timeout = defaultTimeoutMs } = this.store as unknown as { timeout?: number };
-    const renewals = unref(setInterval(() => { this.renew(); }, timeout / 3));
     this.renew(); // outranks the farewell of an earlier provider
-    return () => {
-      clearInterval(renewals);
-      unsubscribe();
-    };
+    return unsubscribe;
   }
 
   renew(): void {
@@ -65,13 +61,16 @@ export class LoroRoster implements Roster {
     const scratch = new (this.store.constructor as new () => EphemeralStore)();
     const keys = [...this.#own.keys(), ...this.#deleted];
     for (const key of keys) scratch.delete(key);
-    const updates = keys.length > 0 ? [scratch.encodeAll()] : [];
+    const updates = keys.length > 0 ? [greeting, scratch.encodeAll()] : [];
     scratch.destroy();
     return updates;
   }
 
-  apply(update: Uint8Array): boolean {
+  /** Updates have their own times. A farewell may be that of this client's previous provider, so it takes no key from this one. */
+  apply(update: Uint8Array, { farewell }: Message): boolean {
+    const own = farewell ? [...this.#own] : [];
     this.store.apply(update);
+    for (const [key, value] of own) if (!this.#own.has(key)) this.store.set(key, value);
     return false;
   }
 

@@ -7,19 +7,26 @@ export const pollMs = 1000;
 /** The slots that this page holds. Web Locks, where the page has them, share the slots between tabs. */
 const held = new Set<string>();
 
-const inBrowser = (): boolean => "document" in globalThis || "WorkerGlobalScope" in globalThis;
+/** For each origin, the end of this page's last presence message. */
+const presenceQueues = new Map<string, Promise<unknown>>();
+
+/** With TLS, browsers use HTTP/2. */
+const isLimited = (url: string): boolean => new URL(url).protocol === "http:" && ("document" in globalThis || "WorkerGlobalScope" in globalThis);
+
+/** Sends a page's presence messages in turn, to leave a connection for edits. It takes no Web Lock, which a frozen tab would keep. */
+export function inPresenceSlot<T>(url: string, send: () => Promise<T>): Promise<T> {
+  if (!isLimited(url)) return send();
+  const { origin } = new URL(url);
+  const sent = (presenceQueues.get(origin) ?? Promise.resolve()).then(send, send);
+  presenceQueues.set(origin, sent);
+  return sent;
+}
 
 /** Reserves a connection for a live read. It returns the function that releases it, or nothing if none is free. */
-export const takeSlot = (url: string): Promise<(() => void) | undefined> => take(url, "live", liveReads);
-
-/** Reserves the one connection that presence messages share, so that another is always left for edits. */
-export const takePresenceSlot = (url: string): Promise<(() => void) | undefined> => take(url, "presence", 1);
-
-async function take(url: string, use: string, slots: number): Promise<(() => void) | undefined> {
-  const { protocol, origin } = new URL(url);
-  if (protocol !== "http:" || !inBrowser()) return () => undefined; // with TLS, browsers use HTTP/2
-  for (let slot = 0; slot < slots; slot++) {
-    const name = `ursula ${use} ${origin} ${String(slot)}`;
+export async function takeSlot(url: string): Promise<(() => void) | undefined> {
+  if (!isLimited(url)) return () => undefined;
+  for (let slot = 0; slot < liveReads; slot++) {
+    const name = `ursula live ${new URL(url).origin} ${String(slot)}`;
     if (held.has(name)) continue;
     held.add(name);
     const unlock = await tryLock(name);

@@ -1,7 +1,7 @@
 // The awareness protocol of Yjs. It works on the public fields of an `Awareness`, so the SDK does not depend on y-protocols.
 import { concat, decodeText, encodeText } from "./bytes.js";
 import { FrameReader, toFrames, varUint } from "./frames.js";
-import type { Roster } from "./provider/presence.js";
+import type { Message, Roster } from "./provider/presence.js";
 
 type State = Record<string, unknown>;
 
@@ -44,10 +44,14 @@ function decode(update: Uint8Array): Entry[] {
   return entries;
 }
 
-/** An `Awareness` renews its own state, and times out those of others, by itself. */
+/** For each `Awareness`, the clients that each of its providers hears. */
+const heard = new WeakMap<Awareness, Set<Set<number>>>();
+
+/** An `Awareness` times out the states of others by itself. */
 export class YjsRoster implements Roster {
   readonly channel = "default";
-  /** The clients whose states came from here, and not from another provider. */
+  readonly timeoutMs = 30_000;
+  /** The clients whose states have arrived here. */
   readonly #others = new Set<number>();
   #hadState = false;
 
@@ -62,10 +66,15 @@ export class YjsRoster implements Roster {
       if ([added, updated, removed].some((clients) => clients.includes(this.awareness.clientID))) changed();
     };
     this.awareness.on("update", onUpdate);
-    return () => { this.awareness.off("update", onUpdate); };
+    heard.set(this.awareness, (heard.get(this.awareness) ?? new Set<Set<number>>()).add(this.#others));
+    return () => {
+      this.awareness.off("update", onUpdate);
+      heard.get(this.awareness)?.delete(this.#others);
+    };
   }
 
   renew(): void {
+    for (const meta of this.awareness.meta.values()) meta.lastUpdated = Math.min(meta.lastUpdated, Date.now()); // the clock may have been set back
     const state = this.awareness.getLocalState();
     if (state) this.awareness.setLocalState(state);
   }
@@ -81,40 +90,59 @@ export class YjsRoster implements Roster {
     return [this.#own(null)];
   }
 
-  apply(update: Uint8Array): boolean {
+  apply(update: Uint8Array, { ageMs }: Message): boolean {
     const { clientID, states, meta } = this.awareness;
     const changes: Changes = { added: [], updated: [], removed: [] };
     const different: number[] = [];
+    let removedHere = false;
     for (const { client, clock, state } of decode(update)) {
       const [known, before] = [meta.get(client)?.clock ?? -1, states.get(client)];
-      if (client === clientID || clock < known || (clock === known && state !== null)) continue;
-      meta.set(client, { clock, lastUpdated: Date.now() });
+      if (client === clientID) {
+        // An echo, or this client's previous provider, which the next update must outrank.
+        if (clock > known) meta.set(client, { clock, lastUpdated: Date.now() });
+        removedHere ||= clock >= known && state === null;
+        continue;
+      }
+      if (state !== null && (before !== undefined || clock > known)) this.#others.add(client);
+      if (clock < known || (clock === known && state !== null)) continue;
+      meta.set(client, { clock, lastUpdated: Date.now() - ageMs });
       if (state === null) {
         if (states.delete(client)) changes.removed.push(client);
         continue;
       }
       states.set(client, state);
-      this.#others.add(client);
       changes[before === undefined ? "added" : "updated"].push(client);
       if (before !== undefined && JSON.stringify(before) !== JSON.stringify(state)) different.push(client);
     }
-    this.#emit("change", { ...changes, updated: different });
-    this.#emit("update", changes);
-    return changes.added.length > 0;
+    this.#announce(changes, different);
+    return removedHere || changes.added.length > 0; // the official provider sends no greeting
   }
 
   /** Their clocks go too, so that the same states count again after a reconnect. */
   forget(): void {
     const { states, meta } = this.awareness;
-    const removed = [...this.#others].filter((client) => states.delete(client));
+    const [clients, providers] = [[...this.#others], [...(heard.get(this.awareness) ?? [])]];
     this.#others.clear();
-    for (const event of ["change", "update"] as const) this.#emit(event, { added: [], updated: [], removed }); // other providers encode the clocks
-    for (const client of removed) meta.delete(client);
+    const removed = clients.filter((client) => !providers.some((others) => others.has(client)) && states.delete(client));
+    try {
+      this.#announce({ added: [], updated: [], removed }, []); // other providers encode the clocks
+    } finally {
+      for (const client of removed) meta.delete(client);
+    }
   }
 
   #own(state: State | null): Uint8Array {
     const { clientID, meta } = this.awareness;
     return encode({ client: clientID, clock: meta.get(clientID)?.clock ?? 0, state });
+  }
+
+  /** An observer that throws must not keep the second event from providers. */
+  #announce(changes: Changes, different: number[]): void {
+    try {
+      this.#emit("change", { ...changes, updated: different });
+    } finally {
+      this.#emit("update", changes);
+    }
   }
 
   #emit(event: "change" | "update", changes: Changes): void {

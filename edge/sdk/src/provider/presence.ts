@@ -1,18 +1,27 @@
-import { unref } from "../clock.js";
+import { now, Timer } from "../clock.js";
 import { pauseAfter } from "../connection.js";
 import { asError, hasCode, hasStatus } from "../errors.js";
 import type { Channel } from "../follower.js";
 import { fromFrames, toFrames } from "../frames.js";
 import { statusIs } from "../proofs.js";
-import { takePresenceSlot } from "../slots.js";
+import { inPresenceSlot } from "../slots.js";
 import type { Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
 import { Condition, Scope } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 
+/** What is known about the message that has brought an update. */
+export interface Message {
+  ageMs: number;
+  /** It begins with a greeting, which marks its removals as a provider's and not the application's. */
+  farewell: boolean;
+}
+
 /** The states of this client and the others, as a CRDT library keeps them. Its updates may be lost, repeated and reordered. */
 export interface Roster {
   readonly channel: string;
+  /** After this time without an update, the others remove a state. */
+  readonly timeoutMs: number;
   /** Calls `changed` after each change of the local state, and after a `renew`. Returns a function that ends the calls. */
   observe(changed: () => void): () => void;
   /** Makes the local state, if there is one, newer than every update so far. */
@@ -21,14 +30,14 @@ export interface Roster {
   state(): Uint8Array[];
   /** Returns updates that remove the local state elsewhere. The state itself stays. */
   farewell(): Uint8Array[];
-  /** Reports whether the update comes from a newcomer who sends no greeting. Throws if the bytes are no update. */
-  apply(update: Uint8Array): boolean;
-  /** Removes the states of others, if the library can. */
+  /** Reports whether its sender or the others need the local state, as after a greeting. Throws if the bytes are no update. */
+  apply(update: Uint8Array, message: Message): boolean;
+  /** Removes the states of others that no other provider hears, if the library can. */
   forget(): void;
 }
 
 /** Asks the others for their states. To Yjs and Loro it is an update without entries. */
-const greeting = Uint8Array.of(0);
+export const greeting = Uint8Array.of(0);
 
 const isGreeting = (update: Uint8Array): boolean => update.length === 1 && update[0] === 0;
 
@@ -65,7 +74,9 @@ export class Presence implements Channel {
   #shown = false;
   #due = false;
   #greet = false;
-  #answer: ReturnType<typeof setTimeout> | undefined;
+  #answer: Timer | undefined;
+  #renewal: Timer;
+  #sentAt = now();
   #intervalMs = fastestMs;
   #failures = 0;
   #reported: string | undefined;
@@ -81,6 +92,7 @@ export class Presence implements Channel {
       this.#due = true;
       this.#wake.notify();
     });
+    this.#renewal = this.#renewLater();
     this.#run().catch(faults.report);
   }
 
@@ -95,13 +107,16 @@ export class Presence implements Channel {
     this.#join();
   }
 
-  receive(message: Uint8Array): void {
+  receive(bytes: Uint8Array, ageMs: number): void {
     if (this.#away) return;
-    this.#guard(() => {
-      const updates = fromFrames(message);
-      if (!updates) throw new TypeError("skipped a presence message that is not framed");
-      for (const update of updates) if (isGreeting(update) || this.roster.apply(update)) this.#answerSoon();
-    });
+    const updates = fromFrames(bytes);
+    if (!updates) this.#report(new TypeError("skipped a presence message that is not framed"));
+    const message = { ageMs, farewell: updates?.findIndex(isGreeting) === 0 };
+    for (const update of updates ?? []) {
+      this.#guard(() => {
+        if (isGreeting(update) || this.roster.apply(update, message)) this.#answerSoon();
+      });
+    }
   }
 
   lost(reason?: unknown): void {
@@ -130,7 +145,8 @@ export class Presence implements Channel {
   stop(): Promise<void> {
     const leaving = this.leave();
     this.#stop.abort();
-    clearTimeout(this.#answer);
+    this.#answer?.cancel();
+    this.#renewal.cancel();
     this.#guard(() => {
       this.#unobserve();
       this.roster.forget();
@@ -145,10 +161,22 @@ export class Presence implements Channel {
   }
 
   #answerSoon(): void {
-    this.#answer ??= unref(setTimeout(() => {
+    this.#answer ??= new Timer(answerMs * (1 + 2 * Math.random()), () => {
       this.#answer = undefined;
       this.#guard(() => { this.roster.renew(); });
-    }, answerMs * (1 + 2 * Math.random())));
+    }, false);
+  }
+
+  /** A third of the usual 30 s leaves time for the 15 s until the heartbeat that fires a hidden page's timers. */
+  get #renewMs(): number {
+    return this.roster.timeoutMs / 3;
+  }
+
+  #renewLater(): Timer {
+    return new Timer(this.#renewMs, () => {
+      this.#renewal = this.#renewLater();
+      this.#guard(() => { this.roster.renew(); });
+    }, false);
   }
 
   get #ready(): boolean {
@@ -164,11 +192,10 @@ export class Presence implements Channel {
         await this.#wake.wait(signal);
         continue;
       }
-      for (const end = Date.now() + yieldMs; this.uploading() && ready() && Date.now() < end; ) await faults.changed.wait(signal, end - Date.now(), false);
-      const release = faults.current.connection ? undefined : await takePresenceSlot(this.stream.url);
-      const pause = release && ready() ? await this.#send() : fastestMs * Math.random();
-      release?.();
-      await new Condition().wait(signal, pause, false);
+      const end = Math.min(now() + yieldMs, this.#sentAt + this.#renewMs); // a renewal cannot wait for a second late timer
+      while (ready() && (faults.current.connection || (this.uploading() && now() < end))) await faults.changed.wait(signal, now() < end ? end - now() : undefined, false);
+      const pause = await inPresenceSlot(this.stream.url, async () => (ready() ? this.#send() : 0));
+      if (pause > 0) await new Condition().wait(signal, pause, false);
     }
   }
 
@@ -179,7 +206,7 @@ export class Presence implements Channel {
     try {
       const state = this.roster.state();
       if (state.length === 0) return 0;
-      [this.#greet, this.#shown] = [false, true];
+      [this.#greet, this.#shown, this.#sentAt] = [false, true, now()];
       await this.#post(() => (greet ? [...state, greeting] : state), postMs, false);
       [this.#failures, this.#intervalMs] = [0, Math.max(this.#intervalMs * 0.95, fastestMs)];
       if (this.#listening) this.#fail(undefined);
