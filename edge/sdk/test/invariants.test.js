@@ -411,6 +411,17 @@ test("loro: a document that is freed too early is reported", async (t) => {
   assert.ok(errors.length > 0);
 });
 
+test("yjs: an observer's exception reaches onError, and syncing goes on", async (t) => {
+  const [stream, failure] = [bucket.stream(fresh()), new Error("the observer has failed")];
+  const [writer, reader] = [0, 1].map(() => openDocument(t, kinds.yjs, stream));
+  reader.doc.getText("t").observe(() => assert.fail(failure));
+  for (const text of ["a", "ab"]) {
+    kinds.yjs.type(writer.doc, text.at(-1));
+    await until(() => read(reader.doc) === text && reader.provider.status.synced);
+  }
+  assert.deepEqual(reader.errors, [failure, failure]);
+});
+
 test("yjs: a subdocument is an error until it has a provider", async (t) => {
   const { doc, provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()));
   const subdoc = doc.getMap("m").set("sub", new Y.Doc());

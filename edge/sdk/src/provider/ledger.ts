@@ -130,20 +130,22 @@ export class Ledger {
     this.#replace(mirror, updates);
   }
 
-  /** Applies valid updates to the document. Exceptions of the application's observers end up here too, and do no harm. */
+  /** Applies valid updates to the document. Exceptions of the application's observers end up here too, and are only reported. */
   apply(updates: readonly Uint8Array[]): void {
     if (this.detached) return;
     try {
       this.local.apply(updates);
-    } catch {
+    } catch (first) {
+      const errors = new Map([[asError(first).message, first]]); // an observer does not throw again, because the second attempt changes nothing
       for (const update of updates) {
         try {
           this.local.apply([update]);
         } catch (error) {
           if (!this.local.version().covers(this.local.inspect(update).ranges)) this.unapplied = asError(error);
-          this.faults.report(error);
+          errors.set(asError(error).message, error);
         }
       }
+      for (const error of errors.values()) this.faults.report(error);
     }
   }
 
