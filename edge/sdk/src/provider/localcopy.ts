@@ -2,6 +2,7 @@ import { now, Timer, unref } from "../clock.js";
 import { asError } from "../errors.js";
 import type { Pending, Storage } from "../storage.js";
 import { timeoutError, within } from "../wait.js";
+import { isClaim, nextClaim } from "./claims.js";
 import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
@@ -19,6 +20,9 @@ const patienceMs = 5000;
 
 /** A storage that is slow but answers gets that time up to this often. */
 const maxRounds = 6;
+
+/** Tabs agree after two claims, or a few more if they compete. */
+const maxClaims = 20;
 
 const bare = ({ producer, seq, update }: Pending): Pending => ({ producer, seq, update });
 
@@ -39,7 +43,8 @@ export class LocalCopy {
   readonly #unwatch: (() => void) | undefined;
   readonly #obsolete = new Map<string, Pending>(); // in the storage, and no longer in the outbox
   readonly #unreadable = new Set<string>();
-  #hadState = false; // which shows that the stream has existed
+  #claims: Pending[] = []; // as of the last read
+  #hadState = false; // or a claim, which shows that the stream has existed
   #merged = ""; // the name of the stored state that the document is known to have
   #saved = ""; // the name of the state that this provider saved last
   #stateBytes = 0;
@@ -87,6 +92,26 @@ export class LocalCopy {
   /** The updates that the next save deletes. */
   get obsolete(): Pending[] {
     return [...this.#obsolete.values()];
+  }
+
+  /** Gives a ledger without an identity the one on which the tabs agree: `found`, or another tab's. Call it after a sync. If the storage fails, it gives none. */
+  async agree(found: string): Promise<void> {
+    const { ledger, storage } = this;
+    try {
+      // A storage that drops its writes would be asked forever.
+      for (let tries = 0; tries < maxClaims && ledger.identity === undefined && !this.#closed && !this.unread; tries++) {
+        const next = nextClaim(this.#claims, found, () => ledger.local.replica().encode());
+        if (typeof next === "string") {
+          ledger.claim(next);
+        } else {
+          this.#obsolete.set(keyOf(next), next);
+          await within(patienceMs, "the storage", storage.add(next));
+          await this.sync(false);
+        }
+      }
+    } catch (error) {
+      this.#failed(error);
+    }
   }
 
   /** Writes an entry. If that fails, the next sync tries again. */
@@ -144,8 +169,8 @@ export class LocalCopy {
     this.#unwatch?.();
   }
 
-  async #sync(save: boolean): Promise<void> {
-    const { ledger } = this;
+  async #sync(save: boolean, again = false): Promise<void> {
+    const [{ ledger }, began] = [this, now()];
     if (this.#isClosed()) return;
     if (save) await this.#addAll(); // also if the storage cannot be read
     const expected = ledger.outbox.entries.filter((entry) => entry.stored === "yes");
@@ -174,6 +199,8 @@ export class LocalCopy {
     this.faults.changed.notify();
     if (!save) return;
     await this.#addAll();
+    // The page may have been frozen since the read, while other tabs have saved newer states.
+    if (now() - began > patienceMs && !again) return this.#sync(save, true);
     if (merged) await this.#save(checkpoint);
     if (!this.#isClosed() && ledger.outbox.entries.every((entry) => entry.stored !== "no")) this.faults.set("storage", undefined);
   }
@@ -184,14 +211,18 @@ export class LocalCopy {
     const { state, pending } = await this.storage.load();
     this.#progress++;
     if (this.#closed) return undefined;
-    this.#hadState ||= Boolean(state?.length);
+    this.#claims = pending.filter(isClaim);
+    this.#hadState ||= Boolean(state?.length) || this.#claims.length > 0;
     this.#stateBytes = state?.length ?? 0;
     const decoded = state?.length ? decodeState(state) : { updates: [] };
     const [stored, taken] = [decoded.checkpoint?.identity, this.#uninformed ? ledger.identity : undefined];
     this.#foreign = stored === undefined ? taken !== undefined && pending.some((update) => (identityOf(update) ?? taken) !== taken) : !ledger.claim(stored);
     const before = this.displaced;
     this.displaced = this.#foreign && this.#uninformed;
-    if (!this.#foreign) return { ...decoded, pending };
+    if (!this.#foreign) {
+      for (const claim of this.#claims) this.#obsolete.set(keyOf(claim), bare(claim)); // the state takes their place
+      return { ...decoded, pending };
+    }
     for (const entry of ledger.outbox.entries) entry.stored = "no";
     if (this.displaced && !before) this.onDisplaced();
     this.faults.changed.notify();

@@ -136,7 +136,10 @@ export class Session {
     const { ledger, faults } = this;
     const head = await find(this.#stream, () => this.#mayCreate(), signal);
     const format = formatOf(head, ledger.local.formats);
-    await this.#unbound();
+    if ((await this.#unbound()) && head.identity !== undefined) {
+      await this.copy?.agree(head.identity);
+      if ((ledger.identity ?? head.identity) !== head.identity) throw new Reconnect(); // another tab has found an earlier stream, or a later one
+    }
     signal.throwIfAborted();
     this.#admit(head);
     this.#format = format;
