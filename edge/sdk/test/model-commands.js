@@ -11,7 +11,7 @@ const works = (tab) => ["none", "lossy", "slow reads"].includes(tab.link.fault);
 const mayBeReplaced = (world, tab) => tab.retired || tab.device.since < world.generation;
 
 // A storage that has failed can end up with another document than its tab. The tab must say so.
-const saves = (world, tab) => tab.device.disk?.failing.length === 0 && !tab.device.contested && !(tab.device.failed && mayBeReplaced(world, tab) && tab.status.storageError);
+const saves = (world, tab) => tab.device.disk?.failing.length === 0 && !(tab.device.failed && mayBeReplaced(world, tab) && tab.status.storageError);
 
 // Lets providers handle what has already reached them.
 async function drain() {
@@ -60,7 +60,7 @@ async function believe(world, tab) {
   if (status.gone) tab.unaware = false;
   if (tab.unaware) return;
   // `unsaved` leaves out what the server had before a deletion.
-  const stored = tab.device.disk && !tab.device.contested && status.localLoaded && status.unsaved === 0 && !(status.gone && status.storageError);
+  const stored = tab.device.disk && status.localLoaded && status.unsaved === 0 && !(status.gone && status.storageError);
   if (stored) world.promise(edits.filter((edit) => edit.device === tab.device));
   if (status.synced) world.expect((await world.published()).doc, edits, "the server has every edit of a tab that is synced");
 }
@@ -121,6 +121,7 @@ async function close(world, place) {
   if (!tab) return;
   const edits = [...tab.edits, ...tab.uncommitted];
   let closed = false;
+  tab.page.thaw();
   tab.provider.destroy().catch(() => {}).then(() => (closed = true));
   await world.until("destroy() ended", () => closed);
   // Tabs cannot merge their states atomically, so they rely on the server for what it has acknowledged.
@@ -169,6 +170,23 @@ const commands = {
     await drain();
   },
   cut: (world, place) => world.tabs[place]?.link.cut(),
+  hide: (world, place) => world.tab(place).page.hide(200),
+  show: (world, place) => world.tab(place).page.show(),
+  clock: (world, place, ms) => world.tab(place).page.setClock(ms),
+  // It lasts until the next command that uses the tab. A tab that is still connecting gets some more events first.
+  async freeze(world, place, events) {
+    const tab = world.tab(place);
+    tab.page.freeze(events);
+    await world.until("a tab froze, or had connected", () => tab.page.frozen || tab.status.connection !== "connecting");
+    tab.page.freeze();
+    tab.page.pass(300_000);
+  },
+  sleep(world, place) {
+    const { page, link } = world.tab(place);
+    page.freeze();
+    page.setClock(600_000);
+    link.cut();
+  },
   storage(world, device, failing) {
     world.devices[device].disk.failing = failing;
     world.devices[device].failed ||= failing.length > 0;
@@ -179,14 +197,14 @@ const commands = {
     const tab = world.tab(places[0]);
     tab.device.disk.failing = [];
     await world.audit();
-    const [{ gone, loaded }, { disk, failed, contested }] = [tab.status, tab.device];
+    const [{ gone, loaded }, { disk, failed }] = [tab.status, tab.device];
     await tab.provider.erase({ everything });
     world.take(places[0]).kill();
     const left = await world.reopen(disk);
     // A provider whose document is gone spares what may be a successor's. A stored state of its own rules that out.
-    const hasOwnState = (loaded || tab.device.loaded) && !failed && !contested;
+    const hasOwnState = (loaded || tab.device.loaded) && !failed;
     if (everything || !gone || hasOwnState) assert.deepEqual(contentOf(left), { text: "", map: {} }, "nothing is left after erase()");
-    else if (!mayBeReplaced(world, tab) || !(failed || contested)) assert.ok(!tab.edits.some((edit) => edit.isIn(left)), "no edit of a document is left after its erase()");
+    else if (!mayBeReplaced(world, tab) || !failed) assert.ok(!tab.edits.some((edit) => edit.isIn(left)), "no edit of a document is left after its erase()");
     world.devices[device] = { disk: new Disk(), loaded: false, failed: false, since: world.generation };
     world.promised.clear();
     await world.lose(() => {});
@@ -227,6 +245,7 @@ async function converge(world) {
   for (const { disk } of world.devices) if (disk) disk.failing = [];
   if (world.state !== "open") await commands.restore(world, 0);
   for (const place of [0, 2, 3]) world.tab(place);
+  for (const tab of world.open) tab.page.thaw();
   for (const tab of world.open) await flush(world, tab);
   for (const tab of world.open) await settle(world, tab);
   // A reload finds what a closed tab has left in a storage that cannot announce it.

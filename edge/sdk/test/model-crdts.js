@@ -12,6 +12,7 @@ export const contentOf = (doc) => ({ text: textOf(doc), map: doc.getMap("m").toJ
 export const crdts = {
   yjs: {
     connect: connectYjs,
+    connectIn: (page) => page.sdk.connectYjs,
     create: (id) => Object.assign(new Y.Doc(), id && { clientID: id }),
     apply: (doc, update) => Y.applyUpdate(doc, update),
     commit: () => {},
@@ -31,6 +32,7 @@ export const crdts = {
   },
   loro: {
     connect: connectLoro,
+    connectIn: (page) => page.sdk.connectLoro,
     create(id) {
       const doc = new LoroDoc();
       if (id) doc.setPeerId(id);

@@ -59,7 +59,6 @@ export class Gate {
 // The network of one page load.
 export class Link {
   failures = 0;
-  reached = false; // the server has had a request
   #fault;
   #writes = 0;
   #reads = new AbortController();
@@ -91,7 +90,6 @@ export class Link {
       const write = !live && !["GET", "HEAD"].includes(init.method ?? "GET");
       const send = () => (live ? this.#follow(url, init) : whole(url, init));
       const answer = this.#answer(write, init.body?.length ?? 0);
-      this.reached ||= !answer;
       if (!answer) return send();
       this.failures++;
       const response = await answer(send);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { setImmediate as turn, setTimeout as pause } from "node:timers/promises";
 import { Bucket, Stream } from "@ursula/sdk";
 import { Disk, Gate, Link } from "./model-faults.js";
+import { Page } from "./model-page.js";
 import { backoff, fresh, json, server, token } from "./setup.js";
 
 /** The device of each tab. The first two share a storage, and the last has none. */
@@ -16,6 +17,7 @@ const names = (edits) => edits.map((edit) => edit.name).join(", ");
 
 // One page load. `retired` tabs and devices have known a stream that another has replaced.
 class Tab {
+  page = new Page();
   alive = true;
   retired = false;
   unaware = false; // the server has lost data, and this tab may not know
@@ -28,16 +30,17 @@ class Tab {
 
   connect() {
     const { crdt, name, settings, violations } = this.world;
-    const client = new Bucket(server, { token, backoff: { initialDelay: 2, maxDelay: 30 }, timeoutMs: 1e8, fetch: this.link.fetch });
+    const [{ page }, connect] = [this, crdt.connectIn(this.page)];
+    const client = new page.sdk.Bucket(server, { token, backoff: { initialDelay: 2, maxDelay: 30 }, timeoutMs: 1e8, fetch: page.network(this.link.fetch) });
     const onStatus = (s) => {
       const consistent = s.unsaved <= s.pending && s.error === (s.readError ?? s.writeError) && (!s.synced || (s.connection === "online" && s.loaded && s.pending === 0 && !s.gone));
       if (!consistent) violations.push(s);
     };
     // A device that has had the document must not create it again, whatever this option says.
     const create = this.device.loaded && !this.device.failed;
-    const storage = this.device.disk?.storage(() => this.alive);
-    this.provider = crdt.connect(this.doc, client.stream(name), { storage, create, snapshotEvery: settings.snapshotEvery, trim: settings.trim, onStatus, onError() {} });
-    if (settings.list) this.neighbour = crdt.connect(crdt.create(), client.stream(`${name}-neighbour`), { onError() {} }); // both are read on one list request
+    const storage = page.storage(this.device.disk?.storage(() => this.alive));
+    this.provider = connect(this.doc, client.stream(name), { storage, create, snapshotEvery: settings.snapshotEvery, trim: settings.trim, onStatus, onError() {} });
+    if (settings.list) this.neighbour = connect(crdt.create(), client.stream(`${name}-neighbour`), { onError() {} }); // both are read on one list request
   }
 
   get status() {
@@ -62,6 +65,8 @@ class Tab {
   kill() {
     this.alive = false;
     this.link.fault = "offline";
+    this.page.thaw();
+    this.page.show();
     for (const provider of [this.provider, this.neighbour]) provider?.destroy().catch(() => {});
   }
 }
@@ -99,8 +104,9 @@ export class World {
 
   nextId = () => ++this.#ids;
 
-  // Returns the tab in a place, which is opened if need be. `prepare` runs before it connects.
+  // Returns the tab in a place, which is opened or thawed if need be. `prepare` runs before it connects.
   tab(place, prepare) {
+    this.tabs[place]?.page.thaw();
     if (this.tabs[place]) return this.tabs[place];
     const tab = (this.tabs[place] = new Tab(this, this.devices[deviceOfTab[place]], this.faults[place], this.crdt.create(this.nextId())));
     prepare?.(tab);
@@ -198,10 +204,6 @@ export class World {
     const old = this.crdt.create();
     for (const update of this.backup) this.crdt.apply(old, update);
     for (const tab of this.open.filter(({ status }) => status.loaded)) [tab.retired, tab.device.loaded] = [true, Boolean(tab.device.disk)];
-    // A storage holds one document. If the stream is replaced between a tab's HEAD and its first save, another tab can give the
-    // storage to the new document. The first tab then reports a storageError, and its edits as unsaved.
-    const [shared] = this.devices;
-    shared.contested ||= !shared.loaded && this.open.some((tab) => tab.device === shared && tab.link.reached);
     for (const device of this.devices) device.retired ||= device.loaded && !device.failed;
     for (const edit of this.edits) {
       edit.retired ||= edit.isIn(old) || edit.device?.retired || this.open.some((tab) => tab.retired && edit.isIn(tab.doc));

@@ -43,6 +43,11 @@ const steps = fc.oneof(
   step(10, "network", tab, oneOf(...Object.keys(faults))),
   step(6, "network", tab, oneOf("none", "offline")),
   step(1, "cut", tab),
+  step(3, "hide", tab),
+  step(1, "show", tab),
+  step(5, "freeze", tab, fc.nat(12)),
+  step(2, "sleep", tab),
+  step(3, "clock", tab, oneOf(-600_000, -3000, 600_000)),
   step(4, "storage", device, fc.subarray(["load", "add", "save"])),
   step(2, "erase", device, fc.boolean()),
   step(2, "stray", oneOf({ no: "update" }, "not base64!", "/////w==")),
@@ -65,6 +70,12 @@ const histories = {
   "a storage that could not be loaded keeps a deleted document": [["flush", 2], ["replace"], ["edit", 2, "insert"], ["storage", 1, ["load"]], ["close", 2], ["settle", 2]],
   "an import without a visible change counts as pending": [["settle", 2], ["edit", 2, "import nothing visible"], ["believe", 2], ["crash", 2]],
 };
+
+// Two tabs find different streams, with the first one frozen at each step between its HEAD and its first save.
+for (let events = 1; events <= 9; events++) {
+  histories[`tabs agree on a document if it is replaced after ${events} events of the first`] =
+    [["freeze", 0, events], ["replace"], ["settle", 1], ["edit", 1, "insert"], ["edit", 0, "insert"], ["settle", 0], ["settle", 1], ["close", 0], ["close", 1]];
+}
 
 for (const [name, crdt] of Object.entries(crdts)) {
   describe(name, { concurrency: 3 }, () => {

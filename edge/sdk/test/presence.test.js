@@ -2,14 +2,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isDeepStrictEqual } from "node:util";
-import { Bucket, signUrl, Stream } from "@ursula/sdk";
+import { Bucket, signUrl } from "@ursula/sdk";
 import { EphemeralStore } from "loro-crdt";
 import { kinds, openOfficial, read, readAnew, tool } from "./documents.js";
+import { crdts } from "./model-crdts.js";
+import { Page } from "./model-page.js";
 import { backoff, bucket, fresh, thirdRelease, secret, server, token, until } from "./setup.js";
 
 const { Awareness } = tool("y-protocols/awareness");
 
-// Nothing is renewed or times out by itself, so whatever a test sees is the provider's doing.
+// The libraries neither renew nor time out anything, so whatever a test sees is the provider's doing.
 const rosters = {
   yjs(doc, name, awareness = new Awareness(doc)) {
     clearInterval(awareness._checkInterval);
@@ -32,11 +34,11 @@ const problem = (status, code) => new Response(JSON.stringify({ code }), { statu
 const sees = (client, states) => until(() => isDeepStrictEqual(client.all(), states));
 const newer = { skip: thirdRelease };
 
-// `client.intercept` may answer a request in the server's place, and `client.cut` breaks the live read.
-function join(t, crdt, url, name, value, { intercept, holder } = {}) {
+// `client.intercept` may answer a request in the server's place, and `client.cut` breaks the live read. Clients with one `page` share an SDK.
+function join(t, crdt, url, name, value, { intercept, holder, page = new Page() } = {}) {
   const doc = kinds[crdt].create();
   let line = new AbortController();
-  const client = { doc, ...rosters[crdt](doc, name, holder), errors: [], requests: [], intercept, cut: () => (line.abort(), (line = new AbortController())) };
+  const client = { doc, page, ...rosters[crdt](doc, name, holder), errors: [], requests: [], intercept, cut: () => (line.abort(), (line = new AbortController())) };
   const send = async (to, init) => {
     client.requests.push({ ...init, url: String(to) });
     if (String(to).includes("live=sse")) init.signal.addEventListener("abort", line.abort.bind(line = new AbortController()));
@@ -44,8 +46,8 @@ function join(t, crdt, url, name, value, { intercept, holder } = {}) {
   };
   client.set(value);
   client.posts = () => client.requests.filter(({ url }) => isPresence(url));
-  client.provider = kinds[crdt].connect(doc, new Stream(url, { token, backoff, fetch: send }), { ...client.options, onError: (error) => client.errors.push(error) });
-  t.after(async () => (await client.provider.destroy(), client.destroy?.()));
+  client.provider = crdts[crdt].connectIn(page)(doc, new page.sdk.Stream(url, { token, backoff, fetch: page.network(send) }), { ...client.options, onError: (error) => client.errors.push(error) });
+  t.after(async () => (page.thaw(), page.show(), await client.provider.destroy(), client.destroy?.()));
   return client;
 }
 
@@ -73,7 +75,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     assert.equal(ben.all().ben, 2, "the application keeps its state");
 
     // A later provider of the same object shows its state again, and does not speak for Ann.
-    const again = join(t, crdt, stream.url, "ben", 4, { holder: Object.values(ben.options)[0] });
+    const again = join(t, crdt, stream.url, "ben", 4, { holder: Object.values(ben.options)[0], page: ben.page });
     await sees(ann, { ann: 3, ben: 4 });
     await again.provider.destroy();
     await sees(ann, { ann: 3 });
@@ -129,6 +131,57 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     await until(() => read(ben.doc) === "aaa" && ann.provider.status.presenceError === undefined);
     assert.deepEqual([ann.provider.status.error, ben.errors.length], [undefined, 2]);
   });
+
+  test(`${crdt}: a page whose timers never fire renews its state at heartbeats, and reconnects`, newer, async (t) => {
+    const [{ url }, page] = [bucket.stream(fresh()), new Page()];
+    // The live read is replaced by one that has only heartbeats once it is `quiet`, and ends on demand.
+    let line, quiet;
+    const intercept = async (to, init) => {
+      if (!hasChannel(init)) return undefined;
+      const response = await fetch(to, init);
+      const body = new ReadableStream({ start: (controller) => (line = controller) });
+      const own = line;
+      response.body.pipeTo(new WritableStream({ write: (chunk) => quiet || own.enqueue(chunk) })).catch(() => {});
+      return new Response(body, response);
+    };
+    page.hide();
+    const ann = join(t, crdt, url, "ann", 1, { page, intercept, holder: crdt === "loro" ? new EphemeralStore() : undefined });
+    await until(() => ann.provider.status.synced && ann.posts().length > 0);
+    quiet = true;
+    for (let n = 0; n < 4; n++) {
+      const before = ann.posts().length;
+      page.pass(10_000);
+      if (n === 2) page.setClock(-3_600_000);
+      await until(() => (line.enqueue(Buffer.from(":\n\n")), ann.posts().length > before));
+    }
+    const first = line;
+    quiet = false;
+    first.close();
+    await until(() => line !== first);
+    await sees(join(t, crdt, url, "ben", 2), { ann: 1, ben: 2 });
+  });
+
+  for (const shared of [true, false]) {
+    test(`${crdt}: a provider takes over from one that is destroyed later, with ${shared ? "the same" : "another"} object`, newer, async (t) => {
+      const [{ url }, page] = [bucket.stream(fresh()), new Page()];
+      const old = new Page();
+      const [ann, ben] = [join(t, crdt, url, "ann", 1, { page: shared ? page : old }), join(t, crdt, url, "ben", 1)];
+      await Promise.all([ann, ben].map((client) => sees(client, { ann: 1, ben: 1 })));
+      old.freeze(); // it does not hear of its successor
+      const holder = shared ? Object.values(ann.options)[0] : crdt === "yjs" ? new Awareness(ann.doc) : undefined;
+      const next = join(t, crdt, url, "ann", 2, { page, holder });
+      await until(() => next.posts().length > 0);
+      ben.set(2);
+      await Promise.all([next, ben].map((client) => sees(client, { ann: 2, ben: 2 })));
+      const destroyed = ann.provider.destroy();
+      old.thaw();
+      await destroyed;
+      assert.deepEqual(next.all(), { ann: 2, ben: 2 });
+      // Whoever has the later message has had the farewell.
+      const cat = join(t, crdt, url, "cat", 1);
+      await Promise.all([next, ben, cat].map((client) => sees(client, { ann: 2, ben: 2, cat: 1 })));
+    });
+  }
 
   // With the last release this is the real refusal.
   test(`${crdt}: a server without presence gets none, and the document works`, async (t) => {
@@ -190,6 +243,34 @@ test("loro: a client's keys outlive the store's timeout until it is cut off", ne
   await sees(ben, { ann: 1, ben: 1 });
   ann.intercept = () => Promise.reject(new TypeError("offline"));
   await sees(ben, { ben: 1 });
+});
+
+test("yjs: a retained state times out as if the newcomer had been there", newer, async (t) => {
+  const { url } = bucket.stream(fresh());
+  const [ann, ben] = ["ann", "ben"].map((name) => join(t, "yjs", url, name, 1));
+  await sees(ben, { ann: 1, ben: 1 });
+  ann.page.freeze();
+  const older = (text) => text.replace(/(,"age_ms":\d+)?}$/gm, ',"age_ms":25000}');
+  const intercept = async (to, init) => {
+    if (!hasChannel(init)) return undefined;
+    const response = await fetch(to, init);
+    const aged = new TransformStream({ transform: (chunk, out) => out.enqueue(Buffer.from(older(Buffer.from(chunk).toString()))) });
+    return new Response(response.body.pipeThrough(aged), response);
+  };
+  const cat = join(t, "yjs", url, "cat", 1, { intercept });
+  await until(() => "ann" in cat.all());
+  assert.ok(Date.now() - cat.options.awareness.meta.get(ann.doc.clientID).lastUpdated >= 25_000);
+});
+
+test("yjs: an observer's exception is reported, and the state is applied", newer, async (t) => {
+  const [{ url }, failure] = [bucket.stream(fresh()), new Error("the observer has failed")];
+  const ann = join(t, "yjs", url, "ann", 1);
+  let updates = 0;
+  ann.options.awareness.on("change", ({ added }) => added.length > 0 && assert.fail(failure));
+  ann.options.awareness.on("update", ({ added }) => (updates += added.length));
+  join(t, "yjs", url, "ben", 1);
+  await sees(ann, { ann: 1, ben: 1 });
+  assert.deepEqual([ann.errors, updates], [[failure], 1]);
 });
 
 test("yjs: the official provider and the SDK's see each other", newer, async (t) => {
