@@ -144,9 +144,9 @@ for (const [crdt, kind] of Object.entries(kinds)) {
       response.body.pipeTo(new WritableStream({ write: (chunk) => quiet || own.enqueue(chunk) })).catch(() => {});
       return new Response(body, response);
     };
-    page.hide();
     const ann = join(t, crdt, url, "ann", 1, { page, intercept, holder: crdt === "loro" ? new EphemeralStore() : undefined });
     await until(() => ann.provider.status.synced && ann.posts().length > 0);
+    page.hide();
     quiet = true;
     for (let n = 0; n < 4; n++) {
       const before = ann.posts().length;
