@@ -1,4 +1,5 @@
 import { concat, decodeText, encodeText, fromBase64, toBytes } from "./bytes.js";
+import { now } from "./clock.js";
 import type { Connection } from "./connection.js";
 import { bodyHas } from "./proofs.js";
 import { streamsOf, type SubscribedStream, type Wake } from "./subscription.js";
@@ -51,7 +52,7 @@ export class WebhookVerifier {
   }
 
   async #key(id: string): Promise<CryptoKey | undefined> {
-    if (!this.#keys.has(id) || Date.now() >= this.#expires) await (this.#download ??= this.#load().finally(() => { this.#download = undefined; }));
+    if (!this.#keys.has(id) || now() >= this.#expires) await (this.#download ??= this.#load().finally(() => { this.#download = undefined; }));
     return this.#keys.get(id);
   }
 
@@ -62,6 +63,6 @@ export class WebhookVerifier {
     const { keys } = (await (await this.connection.once(this.url, { proof: bodyHas("keys") })).json()) as { keys: (JsonWebKey & { kid?: string })[] };
     const imported = keys.filter(({ crv }) => crv === "Ed25519").map(async ({ kid, kty, crv, x }) => [kid, await crypto.subtle.importKey("jwk", { kty, crv, x }, "Ed25519", false, ["verify"])] as const);
     this.#keys = new Map(await Promise.all(imported));
-    this.#expires = Date.now() + keysTtlMs;
+    this.#expires = now() + keysTtlMs;
   }
 }
