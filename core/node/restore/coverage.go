@@ -73,6 +73,9 @@ func inPart(part string, err error) error {
 func (c *coverage) covers(name stream.Name, id, from, to uint64) error {
 	group := c.place(name)
 	plan, err := c.groups[group].InheritedPlan(name, id, from, to)
+	if err != nil && (name.IsFold() || name.IsSnapshot()) {
+		return errors.New("the manifest has no entry for its content")
+	}
 	if err != nil || plan.To != to {
 		return fmt.Errorf("bytes %d to %d are those of %s, which has them no more", from, to, name)
 	}

@@ -167,13 +167,14 @@ func (v *verifier) view(ctx context.Context, s *source, unread error) ([]Group, 
 		v.pinned[part.Root.Group] = max(v.pinned[part.Root.Group], part.To)
 	}
 	var groups []*stream.Machine
+	unknown := false // a group's streams are unknown, so a fork whose source is missing may be whole
 	for g, root := range s.roots {
 		m, err := s.group(ctx, uint32(g), root)
 		if err != nil {
-			if err := v.unreadable(fmt.Errorf("group %d: %w", g, err)); err != nil {
+			if err := v.unreadable(fmt.Errorf("group %d, whose streams could not be checked: %w", g, err)); err != nil {
 				return nil, nil, err
 			}
-			m = stream.NewMachine(uint32(g))
+			m, unknown = stream.NewMachine(uint32(g)), true
 		}
 		groups = append(groups, m)
 		if err := v.read(ctx, root.Keys()); err != nil {
@@ -185,6 +186,9 @@ func (v *verifier) view(ctx context.Context, s *source, unread error) ([]Group, 
 	}
 	c := coverage{ranges: v.ranges, groups: groups, slots: s.slots}
 	lost := stream.Reconcile(groups, c.place, 0) // renewing the TTLs would rewrite all entries
+	if unknown {
+		lost.Forks = nil
+	}
 	restored := s.report(groups)
 	lacking, err := c.check()
 	v.Damage = append(v.Damage, lacking...)

@@ -70,6 +70,37 @@ func TestAWholeStoreIsVerified(t *testing.T) {
 	})
 }
 
+// A group that cannot be read may still have the sources of forks, so those are not called lost.
+func TestForksOfAnUnreadableGroupAreNotLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShared(t)
+		n := open(t, s.options(t, faultfs.New()))
+		fill(t, n)
+		for i := range 20 {
+			fork := &stream.Command{Name: name(i) + "-fork", Expiry: stream.Forever(), Fork: &stream.Fork{Source: name(i)}}
+			if _, err := n.Create(t.Context(), fork); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		root, err := manifest.ReadRoot(t.Context(), s, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, key := range root.Keys() {
+			if err := s.Delete(t.Context(), key); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f, err := restore.VerifyWith(t.Context(), s, scratch(t))
+		if err != nil || len(f.Lost) > 0 || !strings.Contains(errors.Join(f.Damage...).Error(), "group 1, whose streams could not be checked") {
+			t.Errorf("%v; %+v", err, f)
+		}
+	})
+}
+
 // Each kind of damage is found, and where it is.
 func TestDamageIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
