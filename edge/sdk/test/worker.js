@@ -66,6 +66,18 @@ test("a worker's wake stream does not fill the bucket", async (t) => {
   assert.deepEqual(worker.errors, []);
 });
 
+test("a worker waits for room in a full bucket", async (t) => {
+  const [id, from] = [fresh(), new Bucket(server, { bucket: fresh(), token, backoff })];
+  await from.create({ maxStreams: 1 });
+  const other = await create("other", json, undefined, from);
+  await until(() => create("more", json, undefined, from).then((more) => more.handle().delete(), () => true));
+  const worker = start(t, id, { from });
+  await until(() => worker.errors.some(({ error }) => error.code === "bucket-full"));
+  await other.handle().delete();
+  await until(async () => (await call("GET", `__ds/subscriptions/${id}`, undefined, `/v1/buckets/${from.name}/stream`)).ok);
+  await worker.stop();
+});
+
 test("two workers that are killed, and a server that is killed, handle every message in order", async (t) => {
   const [id, handled] = [await subscribe(1000), new Map()];
   const names = range(3).map((n) => `${id}/${n}`);

@@ -23,7 +23,7 @@ const stalledMs = 1000;
 /** After how many claims the worker trims its wake stream, which counts toward the bucket's quota. */
 const trimEvery = 16;
 
-const isPermanent = (error: unknown): boolean => isAnswer(error) && !isTemporary(error) && !isErrorPage(error);
+const isPermanent = (error: unknown): boolean => isAnswer(error) && !isTemporary(error) && !isErrorPage(error) && error.code !== "bucket-full";
 
 /** Claims a pull-wake subscription whenever it may have work, and runs a handler on its streams. */
 export class Worker<T> {
