@@ -1,7 +1,7 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { Credential } from "./credential.js";
-import { isTemporary, RedirectError, UrsulaError } from "./errors.js";
+import { CredentialError, isTemporary, RedirectError, UrsulaError } from "./errors.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { Scope, sleep } from "./wait.js";
@@ -62,10 +62,11 @@ class PageError extends Error {
   }
 }
 
-const isPage = (error: unknown): boolean => error instanceof PageError || error instanceof RedirectError;
+/** Reports whether an error comes from a mistake of the application, unless a proxy or a captive portal is in the way. */
+const mayBeMistake = (error: unknown): boolean => [PageError, RedirectError, CredentialError].some((kind) => error instanceof kind);
 
-/** How often a request is repeated after a page, unless it has worked before. A wrong URL should fail. */
-const pageRetries = 5;
+/** How often a request is repeated after such an error, unless it has worked before. A wrong URL should fail. */
+const mistakeRetries = 5;
 
 /** Returns an error if a refusal is that of the GET which a redirect has made of a write. The 412 of an append has the stream's tail. */
 async function redirectError(response: Response, method = "GET"): Promise<RedirectError | undefined> {
@@ -171,7 +172,7 @@ export class Connection {
       } catch (error) {
         signal?.throwIfAborted();
         this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, isPage(error) ? pageRetries : Infinity)) throw error;
+        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, mayBeMistake(error) ? mistakeRetries : Infinity)) throw error;
         await sleep(pauseAfter(failures, this.backoff, error), signal);
       }
     }
@@ -213,7 +214,7 @@ export class Connection {
       } catch (error) {
         if (signal?.aborted) return;
         this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || (isPage(error) && !opened && failures >= pageRetries)) throw error;
+        if (!isTemporary(error) || (mayBeMistake(error) && !opened && failures >= mistakeRetries)) throw error;
         failure = error;
       }
       if (failures >= (this.backoff.maxRetries ?? Infinity)) throw failure;

@@ -1,5 +1,5 @@
 import { now } from "./clock.js";
-import { asError, UrsulaError } from "./errors.js";
+import { asError, CredentialError, UrsulaError } from "./errors.js";
 import { abortable, within } from "./wait.js";
 
 export type Renew = () => string | Promise<string>;
@@ -8,10 +8,14 @@ export type Renew = () => string | Promise<string>;
 const doubtEveryMs = 10_000;
 
 function tokenOf(tokenOrUrl: string): string {
-  const text = tokenOrUrl.trim();
-  const token = text.includes("://") ? new URL(text).searchParams.get("token") : text;
-  if (token === null || !/^[!-~]*$/.test(token)) throw new TypeError("the credential is neither a token nor a signed URL");
-  return token;
+  try {
+    const text = tokenOrUrl.trim();
+    const token = text.includes("://") ? new URL(text).searchParams.get("token") : text;
+    if (token !== null && /^[!-~]*$/.test(token)) return token;
+  } catch {
+    // It is no string, or no URL.
+  }
+  throw new CredentialError("the credential is neither a token nor a signed URL");
 }
 
 /** `fetch` reports a network error as a `TypeError`. An `UrsulaError` is judged by its status. */
@@ -57,15 +61,12 @@ export class Credential {
     const run = async (): Promise<void> => {
       this.#renewedAt = now();
       const before = this.#token;
-      let answered = false;
       try {
-        const given = await renew();
-        answered = true;
-        const token = tokenOf(given);
+        const token = tokenOf(await renew());
         if (this.#token === before) this.#token = token;
       } catch (thrown) {
         const error = asError(thrown);
-        if (answered || !mayBeOutage(error)) this.#refusals.add(error);
+        if (error instanceof CredentialError || !mayBeOutage(error)) this.#refusals.add(error);
         throw error;
       }
     };

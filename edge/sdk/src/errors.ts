@@ -51,6 +51,9 @@ export class UnknownOutcomeError extends Error {
   }
 }
 
+/** A credential cannot be signed, or is not one. */
+export class CredentialError extends TypeError {}
+
 /** The refusal of the GET that a redirect has made of a write. It says nothing about the write. */
 export class RedirectError extends UrsulaError {
   constructor({ status, code, detail, headers }: UrsulaError) {

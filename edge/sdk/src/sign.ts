@@ -1,4 +1,5 @@
 import { encodeText, toBase64Url } from "./bytes.js";
+import { CredentialError } from "./errors.js";
 import { BucketUrls, builtIn, withQuery } from "./urls.js";
 
 /** What a signed URL grants: one stream, or all whose names begin with a prefix. */
@@ -17,11 +18,11 @@ const operations = ["read", "append", "create", "delete"];
 /** Returns the token of a signed URL. `secret` is a line of the server's `--url-key` file, so call it on a backend only. */
 export async function signToken(secret: string, permission: Permission): Promise<string> {
   const { name, prefix, bucket = builtIn, may = ["read"], seconds = 600, subject } = permission;
-  const secretBytes = encodeText(secret.trim());
-  if (secretBytes.length < 32) throw new TypeError("a secret has at least 32 bytes");
-  if (!name === !prefix || !bucket) throw new TypeError("a permission has a name or a prefix, and a bucket that is not empty");
-  if (!Number.isFinite(seconds) || seconds <= 0) throw new TypeError("seconds is a positive number");
-  if (!Array.isArray(may) || may.length === 0 || !may.every((word: string) => operations.includes(word))) throw new TypeError(`may is a list of ${operations.join(", ")}`);
+  const secretBytes = encodeText(typeof secret === "string" ? secret.trim() : "");
+  if (secretBytes.length < 32) throw new CredentialError("a secret has at least 32 bytes");
+  if (!name === !prefix || !bucket) throw new CredentialError("a permission has a name or a prefix, and a bucket that is not empty");
+  if (!Number.isFinite(seconds) || seconds <= 0) throw new CredentialError("seconds is a positive number");
+  if (!Array.isArray(may) || may.length === 0 || !may.every((word: string) => operations.includes(word))) throw new CredentialError(`may is a list of ${operations.join(", ")}`);
   const place = bucket === builtIn ? { stream: name } : { bucket, path: name };
   const claims = { ...place, prefix, may, sub: subject, exp: Math.floor(Date.now() / 1000 + seconds) };
   const signed = [{ alg: "HS256", typ: "JWT" }, claims].map((part) => toBase64Url(encodeText(JSON.stringify(part)))).join(".");

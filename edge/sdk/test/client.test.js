@@ -116,6 +116,10 @@ test("a mistake in signing is named", async () => {
   for (const mistake of [{ seconds: "600" }, { seconds: Infinity }, { seconds: NaN }, { may: "read" }, { may: ["write"] }, { may: [] }]) {
     await assert.rejects(signToken(secret, { name: "a", ...mistake }), TypeError);
   }
+  for (const renew of [() => signToken(secret, { name: "a", seconds: "600" }), () => signToken(null, { name: "a" }), () => undefined, () => "<a href=http://x> Sign in"]) {
+    const user = new Bucket(server, { renew, backoff });
+    for (const read of [() => user.stream("a").head(), () => user.stream("a").open().next(), () => user.watch("a").next()]) await assert.rejects(read, TypeError);
+  }
   const prefix = `${fresh()}/`;
   await create(`${prefix}a`, json);
   const refusal = async (permission, request) => {

@@ -12,7 +12,7 @@ for (const [name, failing, refusal] of [
   ["throws an error", throwing(new Error("signed out")), /signed out/],
   ["throws a string", throwing("signed out"), /signed out/],
   ["returns a login page", () => "<html> Sign in", /neither a token/],
-  ["returns nothing", () => undefined, /./],
+  ["returns nothing", () => undefined, /neither a token/],
   ["cannot reach its backend", throwing(new TypeError("Failed to fetch"))],
 ]) {
   test(`a renew that ${name} is ${refusal ? "a refusal" : "an outage"}, and edits wait for its cure`, async (t) => {
