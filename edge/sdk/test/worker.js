@@ -70,7 +70,8 @@ test("a worker waits for room in a full bucket", async (t) => {
   const [id, from] = [fresh(), new Bucket(server, { bucket: fresh(), token, backoff })];
   await from.create({ maxStreams: 1 });
   const other = await create("other", json, undefined, from);
-  await until(() => create("more", json, undefined, from).then((more) => more.handle().delete(), () => true));
+  const more = from.stream("more"); // the quota takes effect a moment later
+  await until(() => more.create({ contentType: json }).then(() => more.handle().delete(), ({ code }) => code === "bucket-full"));
   const worker = start(t, id, { from });
   await until(() => worker.errors.some(({ error }) => error.code === "bucket-full"));
   await other.handle().delete();
