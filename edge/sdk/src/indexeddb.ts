@@ -3,8 +3,23 @@ import type { Pending, Storage, Stored } from "./storage.js";
 
 // The keys in the store "state". The generation counts the calls of `clear`, and each call leaves a fence for the writes of other tabs.
 // The time of the last call is for providers that connected before it, but had not read the generation yet.
-const [stateKey, generationKey, clearedAtKey] = [0, 1, 2];
+const [stateKey, generationKey, clearedAtKey, probeKey] = [0, 1, 2, 3];
 const fenceKey = (generation: number): IDBValidKey => [generationKey, generation];
+
+/** Whether a failed request aborts a transaction after `commit()`. In Firefox only the last request does, and the others are stored without it. */
+let commitIsAtomic: boolean | undefined;
+
+/** Sets `commitIsAtomic` by a transaction that changes nothing, however it ends. */
+function probeCommit(database: IDBDatabase): void {
+  const transaction = database.transaction("state", "readwrite");
+  const state = transaction.objectStore("state");
+  state.put(0, probeKey);
+  state.add(0, probeKey);
+  state.delete(probeKey);
+  transaction.oncomplete = () => (commitIsAtomic = false);
+  transaction.onabort = () => { if (transaction.error?.name === "ConstraintError") commitIsAtomic = true; };
+  transaction.commit();
+}
 
 let lastTime = 0;
 
@@ -56,6 +71,7 @@ export function indexedDbStorage(name: string): Required<Storage> {
         if (newVersion === null) cleared(); // deleteDatabase
       };
       resolve(database);
+      if (commitIsAtomic === undefined) probeCommit(database);
     };
   });
 
@@ -71,7 +87,8 @@ export function indexedDbStorage(name: string): Required<Storage> {
     }
     const [state, pending] = [transaction.objectStore("state"), transaction.objectStore("pending")];
     // The database itself checks the fence, so a write commits even if the page is unloaded before it hears of it again.
-    const fence = mode === "readwrite" && !erases && expected.generation !== undefined ? fenceKey(expected.generation) : undefined;
+    // Where that is not atomic, the write waits for `check`, and a failed request aborts it.
+    const fence = commitIsAtomic && mode === "readwrite" && !erases && expected.generation !== undefined ? fenceKey(expected.generation) : undefined;
     if (fence) state.add(0, fence);
     if (fence) state.delete(fence);
     const requests = work(state, pending);
