@@ -46,6 +46,17 @@ const slowestUpload = 8;
 const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
   fetch(url, "process" in globalThis && init.body instanceof Uint8Array ? { ...init, body: new Blob([init.body as BlobPart]) } : init);
 
+/**
+ * Reports whether a read must bypass the browser's cache. That would keep what a credential has read after signing out, and Firefox makes
+ * a request wait until an equal one has filled it, which SSE never does. Other reads are left alone, because a bypass also asks shared
+ * caches to revalidate. So are writes, which are not cached, and for which Chromium would repeat the preflight each time.
+ */
+function bypassesCache(url: RequestInfo | URL, headers: Headers, method = "GET"): boolean {
+  if (method !== "GET" && method !== "HEAD") return false;
+  // The SDK's reads have no headers of their own, so any may be a credential, such as a proxy's key in the options of a handle.
+  return !headers.keys().next().done || /[?&](token=|live=sse)/.test(url instanceof Request ? url.url : String(url));
+}
+
 export function header(response: Response, name: string): string {
   const value = response.headers.get(name);
   if (value === null) throw new Error(`the response lacks the header ${name}`);
@@ -126,6 +137,7 @@ export class Connection {
     const send = async (token: string): Promise<Response> => {
       const headers = new Headers(init.headers);
       if (token) headers.set("Authorization", `Bearer ${token}`);
+      if (bypassesCache(url, headers, init.method)) init.cache = "no-store";
       delivery.possible = true;
       const response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
       delivery.redirected ||= response.status === 401 && response.redirected;
