@@ -24,9 +24,9 @@ type caching struct {
 // CloudFront needs stale-if-error=0 in addition to must-revalidate.
 const neverStale = ", must-revalidate, stale-if-error=0"
 
-// cachings holds two sets of Cache-Control values: one for responses that anybody may read, and one for responses that
-// depend on the client's credential.
-type cachings struct{ open, private caching }
+// cachings holds three sets of Cache-Control values: for responses that anybody may read, for responses that depend on
+// the client's credential, and for responses that no cache may keep.
+type cachings struct{ open, private, none caching }
 
 func newCachings(o *Options) *cachings {
 	c := &cachings{
@@ -44,11 +44,11 @@ func newCachings(o *Options) *cachings {
 			poll:   []string{"private, max-age=0, must-revalidate"},
 			events: []string{"private, no-cache"},
 		},
+		none: caching{noStore, noStore, noStore, noStore, noStore},
 	}
 	switch {
 	case o.Uncached:
-		none := caching{noStore, noStore, noStore, noStore, noStore}
-		return &cachings{none, none}
+		c.open, c.private = c.none, c.none
 	case o.Private:
 		c.open = c.private
 		c.open.events = noCache
@@ -58,12 +58,19 @@ func newCachings(o *Options) *cachings {
 
 // of returns the Cache-Control values for a response to q. For a private response it also adds Authorization to the
 // Vary header, because a browser's cache could otherwise serve the response to another user of that browser.
+//
+// A response to a URL with an access token is never stored. A browser would keep it and the token on disk after its user
+// has signed out, and some clients of signed URLs, such as the official AI transport, cannot be told to bypass the cache.
 func (c *cachings) of(head http.Header, q *query) *caching {
-	if !q.grant.Private {
-		return &c.open
+	set := &c.open
+	if q.grant.Private {
+		vary(head, byAuthorization)
+		set = &c.private
 	}
-	vary(head, byAuthorization)
-	return &c.private
+	if q.hasToken {
+		return &c.none
+	}
+	return set
 }
 
 // control returns the Cache-Control value for a page that answers q.

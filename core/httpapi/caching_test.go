@@ -84,6 +84,17 @@ func TestPrivateResponsesAreNotShared(t *testing.T) {
 	}
 }
 
+// A browser's cache would keep the token and the data after its user has signed out.
+func TestReadsWithATokenInTheURLAreNotStored(t *testing.T) {
+	for _, private := range []bool{false, true} {
+		s := serve(t, func(o *Options) { o.Access = grantFunc(func() access.Grant { return access.Grant{Private: private} }) })
+		s.expect(s.do("PUT", "s", "abc", "Content-Type", "text/plain", "Stream-Closed", "true"), 201)
+		for _, query := range []string{"", "&max_bytes=2", "&offset=-1&live=long-poll", "&offset=-1&live=sse"} {
+			s.expect(s.do("GET", "s?token=t"+query, ""), 200, "Cache-Control", "no-store")
+		}
+	}
+}
+
 // A page of a limited read was at the tail, and then is not any more. If its tag stayed the
 // same, the 304 could not take Stream-Up-To-Date back from a cache.
 func TestTagTellsWhetherMoreFollows(t *testing.T) {

@@ -37,6 +37,7 @@ type query struct {
 	records   recordQuery
 	lines     bool // JSON messages are wanted as lines, and not as an array
 	knowsEnd  bool // if the stream is closed at q.from, the SSE client already knows (see sse.AppendOpenID)
+	hasToken  bool // the URL contains an access token
 }
 
 // parseQuery parses the URL query of a GET of a stream. It ignores unknown parameters. It fails if a parameter such as
@@ -75,6 +76,8 @@ func (q *query) set(key, value string) error {
 		return q.setView(value)
 	case "timeout_ms":
 		return q.setTimeout(value)
+	case "token":
+		q.hasToken = true
 	case "cursor":
 		q.cursor, _ = parseInteger(value, maxInteger)
 	}
