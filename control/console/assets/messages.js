@@ -34,7 +34,7 @@ customElements.define("stream-messages", class extends HTMLElement {
     const { signal } = (this.reading = new AbortController());
     const most = from.startsWith("offset") ? `max_bytes=${pageBytes}` : `max_records=${pageMessages}`;
     try {
-      const response = await fetch(`${this.dataset.url}?${from}&${most}`, { signal });
+      const response = await fetch(`${this.dataset.url}?${from}&${most}`, { signal, cache: "no-store" }); // or the messages would stay on disk after signing out
       const head = (name) => response.headers.get(`Stream-${name}`);
       if (response.status === 410 && retained(head) !== from && retained(head)) return this.read(retained(head));
       if (response.status === 429 || response.status >= 500) throw response; // it may answer soon
