@@ -8,38 +8,32 @@ import { reason } from "./status.js";
  */
 
 /**
- * Reports each change of the list. Over HTTP/1.1 all tabs share six connections to a server, so one tab watches and tells the others.
+ * Reports each change of the list. Each tab watches for itself, because a browser may freeze any other. Over HTTP/1.1 all tabs share six
+ * connections to a server, so a hidden tab gives its connection back once it has a list, and catches up when it is shown.
  * @param {import("@ursula/sdk").Bucket} bucket
  * @param {(listing: Listing) => void} report
  */
-export function watchListing(bucket, report) {
-  const tabs = new BroadcastChannel("texts");
-  tabs.onmessage = ({ data }) => data !== "hello" && report(data);
-  tabs.postMessage("hello");
-
-  const watch = async () => {
-    /** @type {Listing} */
-    let listing = {};
-    const publish = () => {
-      report(listing);
-      tabs.postMessage(listing);
-    };
-    tabs.onmessage = () => listing.documents && tabs.postMessage(listing);
-    for (;;) {
-      const documents = new Map();
-      try {
-        for await (const change of bucket.watch("", { attrs: true })) {
-          if (change.type === "stream") documents.set(change.stream.name, change.stream);
-          else if (change.type === "deleted") documents.delete(change.name);
-          else listing = { documents };
-          if (listing.documents === documents) publish();
-        }
-      } catch (error) { // the SDK has retried whatever is temporary
-        listing = { ...listing, refusal: reason(error) };
-        publish();
+export async function watchListing(bucket, report) {
+  /** @type {Listing} */
+  let listing = {};
+  let watch = new AbortController();
+  const pauseIfHidden = () => document.hidden && listing.documents && watch.abort();
+  document.addEventListener("visibilitychange", pauseIfHidden);
+  for (;;) {
+    const documents = new Map();
+    watch = new AbortController();
+    try {
+      for await (const change of bucket.watch("", { attrs: true, signal: watch.signal })) {
+        if (change.type === "stream") documents.set(change.stream.name, change.stream);
+        else if (change.type === "deleted") documents.delete(change.name);
+        else listing = { documents };
+        if (listing.documents === documents) report(listing);
+        pauseIfHidden();
       }
+    } catch (error) { // the SDK has retried whatever is temporary
+      report((listing = { ...listing, refusal: reason(error) }));
       await new Promise((resolve) => setTimeout(resolve, 5000));
     }
-  };
-  navigator.locks.request("texts", watch).catch(watch); // a browser that forbids storage forbids locks too
+    if (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+  }
 }
