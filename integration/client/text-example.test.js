@@ -152,9 +152,50 @@ test("four tabs, which share six connections, see new documents, titles and edit
   await type(first, "<b>text</b>");
   await has(others, "<b>text</b>");
 
-  await first.close(); // it has watched the list for all
+  await first.close();
   await create("Latecomer");
   for (const tab of others) await tab.getByRole("link", { name: "Latecomer" }).waitFor();
+});
+
+test("the list does not depend on a tab that stands still, and catches up in one that was hidden", async () => {
+  const first = await open(welcome);
+  await first.getByRole("link", { name: "Welcome" }).waitFor();
+  const second = await open(welcome, first.context());
+  const debug = await first.context().newCDPSession(first); // Playwright keeps pages visible, and those cannot be frozen
+  await debug.send("Debugger.enable");
+  await Promise.all([new Promise((resolve) => debug.once("Debugger.paused", resolve)), debug.send("Runtime.evaluate", { expression: "setTimeout(() => { debugger; })" })]);
+  await create("While frozen");
+  await second.getByRole("link", { name: "While frozen" }).waitFor();
+
+  const hide = (value) => second.evaluate((value) => {
+    Object.defineProperty(document, "hidden", { value, configurable: true });
+    document.dispatchEvent(new Event("visibilitychange"));
+  }, value);
+  await Promise.all([second.waitForEvent("requestfailed", (request) => request.url().includes("attrs")), hide(true)]);
+  await create("While hidden");
+  await hide(false);
+  await second.getByRole("link", { name: "While hidden" }).waitFor();
+  await debug.detach();
+});
+
+test("people have different colours, and a phone shows the whole title and their labels", async () => {
+  const { url } = await create("Minutes of the last meeting");
+  const devices = [await browser.newContext({ viewport: { width: 360, height: 640 } }), await browser.newContext({ viewport: { width: 360, height: 640 } })];
+  // Both pick the first colour.
+  for (const device of devices) await device.addInitScript(() => { const { random } = Math; Math.random = () => random() / 8; });
+  const [anna, ben] = [await open(url, devices[0]), await open(url, devices[1])];
+  const colours = (page) => page.locator("#people li").evaluateAll((items) => new Set(items.map((item) => item.style.backgroundColor)).size);
+  await eventually(() => Promise.all([anna, ben].map(colours))).toEqual([2, 2]);
+
+  await eventually(() => ben.getByLabel("Title").inputValue()).toBe("Minutes of the last meeting");
+  expect(await ben.getByLabel("Title").evaluate((title) => title.scrollWidth - title.clientWidth)).toBe(0);
+  await type(anna, "i ".repeat(100));
+  await has([ben], "i ".repeat(100));
+  await anna.locator(".cm-line").click({ position: { x: 290, y: 10 } });
+  await eventually(() => ben.evaluate(() => {
+    const [caret, label] = [".cm-ySelectionCaret", ".cm-ySelectionInfo"].map((part) => document.querySelector(part)?.getBoundingClientRect());
+    return caret?.left > 300 && label.right <= 360;
+  })).toBe(true);
 });
 
 test("the text of a deleted document can be downloaded, saved as a new one, or discarded", async () => {

@@ -11,7 +11,7 @@ import (
 
 // TestTextExample runs the editor of docs/examples/text in Chromium.
 func TestTextExample(t *testing.T) {
-	const tests = 12
+	const tests = 14
 	harness.Parallel(t)
 	_, port, _ := net.SplitHostPort(harness.Address(t, "127.0.0.1"))
 	report := vitest.Run(t, ".", []string{"text-example.test.js", "--config=examples.config.js"}, chromiumVar+"="+chromium(t), "PORT="+port,

@@ -25,7 +25,20 @@ const plain = /** @type {const} */ ([]);
 /** @param {{ length: number }} text */
 const languageOf = ({ length }) => (length > 200_000 ? plain : markup);
 
+/**
+ * Moves the labels of others' cursors to the left as far as the editor's edge would clip them.
+ * @param {EditorView} view
+ */
+function fitLabels(view) {
+  const edge = view.scrollDOM.getBoundingClientRect().left + view.scrollDOM.clientWidth - 4;
+  for (const label of /** @type {NodeListOf<HTMLElement>} */ (view.contentDOM.querySelectorAll(".cm-ySelectionInfo"))) {
+    const { left } = /** @type {Element} */ (label.parentElement).getBoundingClientRect();
+    label.style.translate = `${Math.min(0, edge - left - label.offsetWidth)}px`;
+  }
+}
+
 const extensions = [
+  EditorView.updateListener.of(({ view }) => view.requestMeasure({ key: fitLabels, read() {}, write: () => fitLabels(view) })),
   // Yjs undoes in the document, past CodeMirror's check for read-only.
   keymap.of(yUndoManagerKeymap.map((binding) => ({ ...binding, run: (view) => view.state.readOnly }))),
   EditorView.domEventHandlers({ beforeinput: (_, view) => view.state.readOnly }),

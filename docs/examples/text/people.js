@@ -10,7 +10,7 @@ const maxShown = 4;
 const pick = (choices) => choices[Math.floor(Math.random() * choices.length)];
 
 /** With accounts, this would be the user. The editor's binding takes the label and color of a cursor from it. */
-const user = { name: `${pick(moods)} ${pick(animals)}`, color: pick(colors) };
+let user = { name: `${pick(moods)} ${pick(animals)}`, color: pick(colors) };
 
 /**
  * Shows this tab to the others, and everybody in a list. Returns a function that ends both.
@@ -20,6 +20,12 @@ const user = { name: `${pick(moods)} ${pick(animals)}`, color: pick(colors) };
 export function enter(awareness, list) {
   const draw = () => {
     const others = [...awareness.getStates()].filter(([client, state]) => client !== awareness.clientID && typeof state.user?.name === "string");
+    // Of two with the same color, the one with the higher ID takes a free one, so that they do not both change.
+    const free = colors.filter((color) => others.every(([, state]) => state.user.color !== color));
+    if (free.length > 0 && others.some(([client, state]) => client < awareness.clientID && state.user.color === user.color)) {
+      user = { ...user, color: pick(free) };
+      return awareness.setLocalStateField("user", user); // which draws again
+    }
     const people = [{ ...user, name: `${user.name} (you)` }, ...others.map(([, state]) => state.user)];
     const more = people.length > maxShown ? people.splice(maxShown - 1) : [];
     const avatars = people.map(({ name, color }) => avatar(initials(name), name, color));
