@@ -309,7 +309,7 @@ $(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt | system-packag
 	@touch $@
 
 .PHONY: system-packages
-system-packages: ## install Chromium, nginx, HAProxy and others where they are missing
+system-packages: ## install three browsers, nginx, HAProxy and others where they are missing
 	@integration/packages.sh
 
 .PHONY: clean

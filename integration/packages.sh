@@ -5,9 +5,11 @@ set -euo pipefail
 PATH=$PATH:/usr/sbin
 
 missing=()
-for program in chromium nginx haproxy caddy curl jq openssl strace prometheus; do
+for program in chromium firefox-esr nginx haproxy caddy curl jq openssl strace prometheus; do
     command -v "$program" >/dev/null || missing+=("$program")
 done
+command -v WebKitWebDriver >/dev/null || missing+=(webkit2gtk-driver)
+command -v Xvfb >/dev/null || missing+=(xvfb)
 command -v ip >/dev/null || missing+=(iproute2)
 command -v varnishd >/dev/null || missing+=(varnish)
 command -v qemu-aarch64 >/dev/null || missing+=(qemu-user)

@@ -1,42 +1,26 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer } from "node:http";
-import { createRequire } from "node:module";
-import { test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { after, test } from "node:test";
 import { signUrl } from "@ursula/sdk";
+import { load, newDevice, serve } from "./devices.js";
+import { launch } from "./engines.js";
 import { bucket, fresh, killNode, secret, server, token, until } from "./setup.js";
 
-// The tools are not dependencies of the package, so they come from the checkout.
-const tool = createRequire(`${process.env.URSULA_TEST_SDK}/`);
+const browser = await launch();
+after(() => browser.close());
 
 test("three pages converge while nodes are killed and one of them is reloaded offline", async (t) => {
   const names = { yjs: fresh(), loro: fresh() };
-  const entryPoints = [fileURLToPath(new URL("page.js", import.meta.url))];
-  const { outputFiles } = await tool("esbuild").build({ entryPoints, bundle: true, format: "esm", write: false, external: ["fs", "node:*"] });
-  const backend = createServer(async (request, response) => {
+  const site = await serve("page.js", async (request, response) => {
     const name = names[request.url.split("/signed?")[1]];
-    if (name) return response.end(await signUrl(server, secret, { name, may: ["read", "append", "create", "delete"], seconds: 4 }));
-    if (request.url === "/page.js") return response.setHeader("Content-Type", "text/javascript").end(outputFiles[0].contents);
-    response.setHeader("Content-Type", "text/html").end('<!doctype html><script type="module" src="/page.js"></script>');
-  }).listen(0, "127.0.0.1");
-  await once(backend, "listening");
-  t.after(() => backend.close());
-  const browser = await tool("playwright-core").chromium.launch({
-    executablePath: process.env.URSULA_TEST_CHROMIUM, chromiumSandbox: process.getuid() !== 0, args: ["--disable-gpu"], timeout: 0,
+    return name && response.end(await signUrl(server, secret, { name, may: ["read", "append", "create", "delete"], seconds: 4 }));
   });
-  t.after(() => browser.close());
-  const address = `http://127.0.0.1:${backend.address().port}/?${new URLSearchParams({ yjs: bucket.stream(names.yjs).url, loro: bucket.stream(names.loro).url })}`;
-  async function visit(page) {
-    page ??= await (await browser.newContext()).newPage();
-    page.setDefaultTimeout(0);
-    const failed = new Promise((_, reject) => page.once("pageerror", reject));
-    await page.goto(address);
-    await Promise.race([failed, page.waitForFunction(() => window.editor)]);
-    return page;
+  async function visit(device, page) {
+    const urls = Object.entries(names).map(([kind, name]) => [kind, bucket.stream(name).url.replace(server, device.url)]);
+    return load(page ?? (await device.newPage()), `${site}?${new URLSearchParams(urls)}`, "editor");
   }
 
-  const pages = [await visit(), await visit(), await visit()];
+  const away = await newDevice(t, browser);
+  const pages = [await visit(await newDevice(t, browser)), await visit(await newDevice(t, browser)), await visit(away)];
   const words = [];
   async function typeEverywhere(count) {
     for (let n = 0; n < count; n++) {
@@ -45,17 +29,16 @@ test("three pages converge while nodes are killed and one of them is reloaded of
   }
   await typeEverywhere(10);
   await Promise.all([killNode(), typeEverywhere(10)]);
-  const away = pages[2];
-  await away.context().route(`${server}/**`, (route) => route.abort());
+  away.disconnect();
   await typeEverywhere(10);
-  await away.evaluate(() => window.editor.stored());
-  await visit(away);
+  await pages[2].evaluate(() => window.editor.stored());
+  await visit(away, pages[2]);
   await Promise.all([killNode(), typeEverywhere(10)]);
-  await away.context().unrouteAll();
+  away.online = true;
   await Promise.all([killNode(), typeEverywhere(10)]);
   await Promise.all(pages.map((page) => page.evaluate(() => window.editor.flush())));
 
-  pages.push(await visit());
+  pages.push(await visit(await newDevice(t, browser)));
   let texts;
   await until(async () => {
     texts = await Promise.all(pages.map((page) => page.evaluate(() => window.editor.texts())));

@@ -1,58 +1,32 @@
-// The provider in Chromium, with IndexedDB and HTTP/1.1.
+// The provider in a browser, with IndexedDB and several tabs.
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer } from "node:http";
-import { createRequire } from "node:module";
-import net from "node:net";
 import { after, test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { further, load, newDevice, serve } from "./devices.js";
 import { kinds, read, readAnew } from "./documents.js";
+import { launch } from "./engines.js";
 import { storagesOf } from "./fixtures/storages.js";
 import { bucket, create, fresh, json, server, token } from "./setup.js";
 
-// The tools are not dependencies of the package, so they come from the checkout.
-const tool = createRequire(`${process.env.URSULA_TEST_SDK}/`);
-const entryPoints = [fileURLToPath(new URL("tabs.page.js", import.meta.url))];
-const { outputFiles } = await tool("esbuild").build({ entryPoints, bundle: true, format: "esm", splitting: true, outdir: "/", write: false, external: ["fs", "node:*"] });
-const site = createServer((request, response) => {
-  const script = outputFiles.find(({ path }) => path === request.url);
-  if (script) response.setHeader("Content-Type", "text/javascript").setHeader("Cache-Control", "max-age=3600").end(script.contents);
-  else response.setHeader("Content-Type", "text/html").end('<!doctype html><script type="module" src="/tabs.page.js"></script>');
-}).listen(0, "127.0.0.1").unref();
-await once(site, "listening");
-const browser = await tool("playwright-core").chromium.launch({
-  executablePath: process.env.URSULA_TEST_CHROMIUM, chromiumSandbox: process.getuid() !== 0, args: ["--disable-gpu"], timeout: 0,
-});
-after(() => browser.close());
+// A live read with the server's headers and one message. Unlike the server's, it never ends, so a read that waits for it never arrives.
+function endless({ url }, response) {
+  if (url !== "/endless") return false;
+  response.writeHead(200, { "Content-Type": "text/event-stream", "Cache-Control": "no-cache", "X-Content-Type-Options": "nosniff" });
+  response.write('event: data\ndata: ["news"]\n\nevent: control\ndata: {"streamNextOffset":"1"}\n\n');
+  return true;
+}
 
-// A browser profile behind a relay, which can cut the server off and close a connection in the place of a POST's response.
+const [site, browser] = await Promise.all([serve("tabs.page.js", endless), launch()]);
+after(() => browser.close());
+const secure = server.startsWith("https:");
+
 async function device(t) {
-  const [sockets, { hostname, port }] = [new Set(), new URL(server)];
-  const self = { online: true, dropPosts: 0 };
-  const relay = net.createServer((client) => {
-    if (!self.online) return client.destroy();
-    const node = net.connect(port, hostname);
-    let drop = false;
-    sockets.add(client);
-    client.on("data", (data) => ((drop ||= data.toString().startsWith("POST") && self.dropPosts-- > 0), node.write(data)));
-    node.on("data", (data) => (drop ? client.destroy() : client.write(data)));
-    for (const socket of [client, node]) socket.on("error", () => {}).on("close", () => (client.end(), node.destroy()));
-  }).listen(0, "127.0.0.1").unref();
-  await once(relay, "listening");
-  const context = await browser.newContext();
-  context.setDefaultTimeout(0);
-  t.after(() => context.close());
-  return Object.assign(self, {
-    url: `http://127.0.0.1:${relay.address().port}`,
-    disconnect: () => ((self.online = false), sockets.forEach((socket) => socket.destroy())),
-    async tab(...document) {
-      const page = await context.newPage();
-      await page.goto(`http://127.0.0.1:${site.address().port}/?${new URLSearchParams({ server: self.url, token, crdt: document[0] })}`);
-      await page.waitForFunction(() => window.Stream);
-      if (document.length > 0) await page.evaluate((args) => void window.open(...args), document);
-      return page;
-    },
-  });
+  const self = await newDevice(t, browser);
+  self.tab = async (...document) => {
+    const page = await load(await self.newPage(), `${site}?${new URLSearchParams({ server: self.url, token, crdt: document[0] })}`, "Stream");
+    if (document.length > 0) await page.evaluate((args) => void window.open(...args), document);
+    return page;
+  };
+  return self;
 }
 
 const has = (page, status) => page.waitForFunction((want) => Object.entries(want).every(([key, value]) => window.doc.provider.status[key] === value), status, { polling: 20 });
@@ -61,7 +35,9 @@ const type = async (page, words) => (await page.evaluate((text) => void window.d
 const flush = (page) => page.evaluate(() => window.doc.provider.flush().then(() => "resolved", (error) => error.code));
 
 for (const [name, kind] of Object.entries(kinds)) {
-  test(`${name}: initial content and offline edits survive a closed tab, and tabs share them`, async (t) => {
+  const main = name === "yjs" ? test : further;
+
+  main(`${name}: initial content and offline edits survive a closed tab, and tabs share them`, async (t) => {
     const [laptop, document] = [await device(t), fresh()];
     laptop.disconnect();
     const first = await laptop.tab(name, document, { initial: "# Title " });
@@ -79,7 +55,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.equal((await fetch(`${bucket.stream(document).url}?offset=-1`, { headers: { Authorization: `Bearer ${token}` } }).then((r) => r.json())).length, 3);
   });
 
-  test(`${name}: release 0.3 can still load the stored state`, async (t) => {
+  further(`${name}: release 0.3 can still load the stored state`, async (t) => {
     const [laptop, document] = [await device(t), fresh()];
     const page = await laptop.tab(name, document, { initial: "a" });
     await flush(page);
@@ -92,7 +68,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.equal(read(doc), "a");
   });
 
-  test(`${name}: the storages of earlier releases open from IndexedDB`, async (t) => {
+  further(`${name}: the storages of earlier releases open from IndexedDB`, async (t) => {
     const laptop = await device(t);
     laptop.disconnect();
     const page = await laptop.tab(name, fresh());
@@ -117,7 +93,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     }
   });
 
-  test(`${name}: a deleted document keeps its text locally until it is erased, in all tabs`, async (t) => {
+  main(`${name}: a deleted document keeps its text locally until it is erased, in all tabs`, async (t) => {
     const [laptop, document] = [await device(t), fresh()];
     const first = await laptop.tab(name, document);
     await type(first, "secret");
@@ -142,7 +118,7 @@ for (const [name, kind] of Object.entries(kinds)) {
   });
 }
 
-test("fifty documents of a bucket, and eight with connections of their own in two tabs, stay writable", async (t) => {
+further("fifty documents of a bucket, and eight with connections of their own in two tabs, stay writable", async (t) => {
   const laptop = await device(t);
   const tabs = [await laptop.tab(), await laptop.tab()];
   const openAll = (page, count, alone) => page.evaluate(async ([names, alone]) => {
@@ -159,7 +135,7 @@ test("fifty documents of a bucket, and eight with connections of their own in tw
   }
 });
 
-test("eight watches leave room for writes, and see them", async (t) => {
+further("eight watches leave room for writes, and see them", async (t) => {
   const [page, prefix] = [await (await device(t)).tab(), fresh()];
   await page.evaluate(async (prefix) => {
     const until = async (changes, type) => { while ((await changes.next()).value.type !== type); };
@@ -172,7 +148,7 @@ test("eight watches leave room for writes, and see them", async (t) => {
   assert.ok(await bucket.stream(`${prefix}/a`).head());
 });
 
-test("a document that is opened right after erase() has a new local copy", async (t) => {
+further("a document that is opened right after erase() has a new local copy", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   laptop.disconnect();
   const page = await laptop.tab("yjs", document, { initial: "old" });
@@ -201,7 +177,7 @@ test("a provider that has only just connected does not fill a storage that is er
   }
 });
 
-test("erase() of a replaced document spares the successor that another tab has opened, unless it signs out", async (t) => {
+further("erase() of a replaced document spares the successor that another tab has opened, unless it signs out", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   const tabs = [];
   for (let n = 0; n < 4; n++) await flush((tabs[n] = await laptop.tab("yjs", document, { initial: "old" })));
@@ -223,7 +199,7 @@ test("erase() of a replaced document spares the successor that another tab has o
   assert.deepEqual(await leaving.evaluate((db) => window.indexedDbStorage(db).load(), document), { state: undefined, pending: [] });
 });
 
-test("an open tab of release 0.3 blocks neither opening nor erasing", async (t) => {
+further("an open tab of release 0.3 blocks neither opening nor erasing", async (t) => {
   const [laptop, document] = [await device(t), fresh()];
   await (await laptop.tab()).evaluate((db) => new Promise((resolve) => {
     const request = (window.kept = indexedDB.open(db, 1));
@@ -235,7 +211,7 @@ test("an open tab of release 0.3 blocks neither opening nor erasing", async (t) 
   assert.deepEqual(await page.evaluate((db) => window.doc.provider.erase().then(() => window.indexedDbStorage(db).load()), document), { state: undefined, pending: [] });
 });
 
-test("an append that the browser repeats is stored once", async (t) => {
+if (!secure) test("an append that the browser repeats is stored once", async (t) => {
   const [laptop, stream] = [await device(t), await create(fresh(), json)];
   const page = await laptop.tab();
   laptop.dropPosts = 1;
@@ -245,4 +221,46 @@ test("an append that the browser repeats is stored once", async (t) => {
     await payments.append('"pay"', { contentType: "application/json" });
   }, [stream.url.replace(server, laptop.url), token]);
   assert.deepEqual([(await stream.bootstrap()).messages, laptop.dropPosts < 0], [["pay"], true]);
+});
+
+test(`live reads of one URL in two tabs do not wait for each other, over ${secure ? "HTTP/2" : "HTTP/1.1"}`, async (t) => {
+  const [laptop, stream] = [await device(t), await create(fresh(), json)];
+  const tabs = [await laptop.tab(), await laptop.tab()];
+  for (const page of tabs) {
+    const messages = await page.evaluate(async ([url, token]) => {
+      // The SDK has no credential here, as for a public stream.
+      const send = (to, init) => (String(to).includes("live=sse") ? fetch("/endless", init) : fetch(to, { ...init, headers: { Authorization: `Bearer ${token}` } }));
+      window.endless = new window.Stream(url, { fetch: send, timeoutMs: 3_600_000 }).open();
+      await window.endless.next();
+      return (await window.endless.next()).value.messages;
+    }, [stream.url, token]);
+    assert.deepEqual(messages, ["news"]);
+  }
+  for (const page of tabs) {
+    await page.evaluate(async (name) => {
+      const batches = window.bucket.stream(name).open();
+      await batches.next();
+      window.news = batches.next();
+    }, stream.url.split("/").at(-1));
+  }
+  await stream.append('"news"', { contentType: json });
+  for (const page of tabs) assert.deepEqual(await page.evaluate(async () => (await window.news).value.messages), ["news"]);
+  await tabs[0].goto(`${laptop.url}/console/sign-in`);
+  assert.equal(await tabs[0].evaluate(() => performance.getEntriesByType("navigation")[0].nextHopProtocol), secure ? "h2" : "http/1.1");
+});
+
+test("a write that fails halfway stores nothing, and is reported", async (t) => {
+  const page = await (await device(t)).tab();
+  const outcome = await page.evaluate(async (db) => {
+    const [storage, update] = [window.indexedDbStorage(db), { producer: "p", seq: 0, update: Uint8Array.of(1) }];
+    await storage.add(update);
+    await storage.save(Uint8Array.of(1), []);
+    const { put } = IDBObjectStore.prototype;
+    IDBObjectStore.prototype.put = IDBObjectStore.prototype.add; // the state exists, so its request fails, as on a full disk
+    const saved = await storage.save(Uint8Array.of(2), [update]).then(() => true, () => false);
+    IDBObjectStore.prototype.put = put;
+    const { state, pending } = await window.indexedDbStorage(db).load();
+    return { saved, state: [...state], pending: pending.length, uncaught: window.uncaught ?? null };
+  }, fresh());
+  assert.deepEqual(outcome, { saved: false, state: [1], pending: 1, uncaught: null });
 });

@@ -1,0 +1,60 @@
+package client
+
+import (
+	"os/exec"
+	"slices"
+	"testing"
+
+	"ursula/integration/credentials"
+	"ursula/integration/deployment"
+	"ursula/integration/front"
+	"ursula/integration/harness"
+)
+
+// TestEngines runs the SDK's suites for browsers, and the main cases of the editor and the console, in each engine. It
+// speaks HTTP/1.1 with the server, and HTTP/2 with HAProxy in front of it.
+func TestEngines(t *testing.T) {
+	harness.ParallelBusy(t)
+	for _, program := range []string{"firefox-esr", "WebKitWebDriver", "Xvfb"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Fatalf("the tests of engines need %s: run `make system-packages` (%v)", program, err)
+		}
+	}
+	project, all := installPacked(t, ""), []string{"tabs", "cache", "pages", "browser"}
+	for _, run := range []struct {
+		engine, protocol string
+		usual, long      []string
+	}{
+		{"chromium", "http1", nil, []string{"pages"}}, // TestSDK has the other suites
+		{"chromium", "http2", []string{"cache", "pages"}, all},
+		{"firefox", "http1", []string{"tabs", "cache"}, all},
+		{"firefox", "http2", []string{"pages"}, all},
+		{"webkit", "http1", []string{"tabs", "cache"}, all},
+		{"webkit", "http2", []string{"pages"}, all},
+	} {
+		for _, suite := range harness.Scale(run.usual, run.long) {
+			t.Run(run.engine+"/"+run.protocol+"/"+suite, func(t *testing.T) {
+				address := func(server string) string {
+					if run.protocol == "http2" {
+						return front.HAProxy(t, server)
+					}
+					return server
+				}
+				c, deploy := credentials.New(t), deployment.Standalone
+				if suite == "browser" { // it kills nodes
+					deploy = deployment.Cluster
+				}
+				server := deploy(t, slices.Concat(flags(), c.Flags())...)
+				proxy, env := behindProxy(t, address(server.URL()), c)
+				env = append(env, "URSULA_TEST_CONTROL_URL="+serve(t, controlOf(server, proxy, c)), "NODE_TLS_REJECT_UNAUTHORIZED=0",
+					"URSULA_TEST_ENGINE="+run.engine, chromiumVar+"="+chromium(t), "URSULA_TEST_MAIN_CASES="+harness.Scale("1", ""))
+				if suite != "pages" {
+					runSuite(t, project, env, suite+".test.js")
+					return
+				}
+				open := harness.Start(t, harness.Config{}) // the editor has no credential
+				runSuite(t, ".", append(env, "URSULA_TEST_OPEN_URL="+address(open.URL())), "pages.js")
+			})
+		}
+	}
+}
