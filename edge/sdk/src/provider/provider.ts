@@ -198,7 +198,8 @@ export class Provider {
   /** Calls `onStatus` for each change. Changes within one task are coalesced. */
   async #publishStatus(): Promise<void> {
     await Promise.resolve(); // the caller has no provider yet
-    for (let last: Status | undefined; !this.#destroying; ) {
+    // Not `#destroying`: WebKit can run microtasks inside an abort, before that is set, and then this loop would never end.
+    for (let last: Status | undefined; !this.#listeners.signal.aborted; ) {
       const changed = this.#faults.changed.wait(this.#listeners.signal);
       this.#faults.set("content", this.#obstacle());
       this.#faults.set("history", this.#truncation());
