@@ -159,7 +159,7 @@ func (t *tenant) auditQuota(ctx context.Context) error {
 // outliveDamage hides the objects with the fold of a trimmed stream. The streams beside it must still be folded and trimmed,
 // and the stream must be whole when the objects are back. No other client may run, because objects are shared.
 func (t *tenant) outliveDamage(ctx context.Context) error {
-	if !t.ready || !t.Plan.Config.Cold.Store.Shared() || t.Plan.Config.Cold.CacheBytes > 0 || !t.uses(tenantPrefix+checkedDamage, 2) {
+	if !t.ready || !t.Nodes()[0].Config.Cold.Store.Shared() || t.Plan.Config.Cold.CacheBytes > 0 || !t.uses(tenantPrefix+checkedDamage, 2) {
 		return nil
 	}
 	t.load.serve(t.Nodes()) // edges would need the tables in those objects
