@@ -149,11 +149,13 @@ func TestAReleaseThatFailsKeepsNoForkPending(t *testing.T) {
 		mustCreate(t, n, forking(n, deleted, stuck, stream.CurrentTail, 0))
 		releases.hold.Store(true)
 		releases.armed.Store(true)
+		activations.hold.Store(true) // the driver may try it before the request does
 		activations.armed.Store(true)
 		mustDelete(t, n, deleted)
 		if _, err := n.Create(t.Context(), forking(n, fork, source, stream.CurrentTail, 0)); !errors.Is(err, store.ErrUnavailable) {
 			t.Fatalf("the interrupted fork: %v", err)
 		}
+		activations.armed.Store(false)
 		settled()
 		if _, err := n.Head(t.Context(), fork); err != nil {
 			t.Errorf("the fork is not completed: %v", err)

@@ -30,6 +30,7 @@ func TestBucketsGetEqualTime(t *testing.T) {
 		fill("small", minQueued)
 		time.Sleep(2100 * time.Millisecond)
 		stop()
+		synctest.Wait()
 		count := map[string]int{}
 		for len(done) > 0 {
 			count[<-done]++
