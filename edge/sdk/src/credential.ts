@@ -36,6 +36,11 @@ export class Credential {
     this.#token = tokenOf(token);
   }
 
+  /** The token, without a renewal. */
+  get current(): string {
+    return this.#token;
+  }
+
   get renewable(): boolean {
     return this.renew !== undefined;
   }

@@ -3,7 +3,7 @@ import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import { Client } from "./client.js";
 import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
-import { hasStatus } from "./errors.js";
+import { hasStatus, UrsulaError } from "./errors.js";
 import { Handle, type HandleOptions } from "./handle.js";
 import { type Batch, readBatch, streamBatches } from "./live.js";
 import { binary, isJson, json } from "./media.js";
@@ -176,7 +176,9 @@ export class Stream<T = unknown> {
   }
 
   async head({ signal }: Cancel = {}): Promise<Head> {
-    const response = await this.#connection.request(this.url, { method: "HEAD", signal });
+    const response = await this.#connection.request(this.url, { method: "HEAD", signal }).catch(async (error: unknown) => {
+      throw hasStatus(error, 401, 403) ? await this.#explain(error, signal) : error;
+    });
     return {
       contentType: header(response, "Content-Type"),
       offset: header(response, "Stream-Next-Offset"),
@@ -188,6 +190,14 @@ export class Stream<T = unknown> {
       compactedOffset: response.headers.get("Stream-Compacted-Offset") ?? undefined,
       ...originOf(response),
     };
+  }
+
+  /** The refusal of a HEAD has no body, so this asks for its reason with a GET, and with the same token. */
+  async #explain(refusal: UrsulaError, signal?: AbortSignal): Promise<UrsulaError> {
+    const { credential, timeoutMs } = this.#connection;
+    const read = this.#connection.as(credential.current, timeoutMs).once(withQuery(this.url, { offset: "now" }), { signal });
+    const error = await read.catch((thrown: unknown) => thrown);
+    return hasStatus(error, refusal.status) ? new UrsulaError(refusal.status, refusal.code, error.detail, refusal.headers) : refusal;
   }
 
   /**

@@ -129,6 +129,8 @@ test("a mistake in signing is named", async () => {
   const append = (name) => (user) => user.stream(prefix + name).append("1", { contentType: json });
   assert.equal(await refusal({ prefix }, append("a")), '403 grants read on the prefix "", but the request needs append on the stream "a"');
   assert.equal(await refusal({ name: `${prefix}a` }, (user) => user.list(prefix).next()), '403 grants read on the stream "a", but the request needs read on the prefix ""');
+  assert.equal(await refusal({ prefix, may: ["append"] }, (user) => user.stream(`${prefix}a`).head()), '403 grants append on the prefix "", but the request needs read on the stream "a"');
+  await assert.rejects(new Stream(await signUrl(server, "x".repeat(32), { name: "a" })).head(), { status: 401, detail: /signature/ });
   for (const name of ["a", "missing"]) {
     assert.equal(await refusal({ name: `${prefix}a`, bucket: "other", may: ["read", "append"] }, append(name)),
       `404 grants read, append on the stream "a" of the bucket "other", but the request needs append on the stream "${name}"`);
