@@ -11,7 +11,7 @@ const window = new (tool("happy-dom").Window)();
 const { document } = window;
 Object.assign(globalThis, { window, document });
 globalThis.navigator ??= window.navigator;
-const { createElement, StrictMode, useEffect, useState } = tool("react");
+const { createElement, StrictMode, useEffect, useMemo, useState } = tool("react");
 const { createRoot } = tool("react-dom/client");
 
 test("the hook keeps one provider under StrictMode, and loses no edit when its document changes", async (t) => {
@@ -20,7 +20,7 @@ test("the hook keeps one provider under StrictMode, and loses no edit when its d
   const [storages, open] = [new Map(), new Set()];
   let connections = 0;
   const imports = {
-    useEffect, useState, Doc,
+    useEffect, useMemo, useState, Doc,
     indexedDbStorage: (name) => storages.get(name) ?? storages.set(name, memoryStorage()).get(name),
     connectYjs(...args) {
       const provider = connectYjs(...args);
@@ -31,9 +31,13 @@ test("the hook keeps one provider under StrictMode, and loses no edit when its d
     },
   };
   const useDocument = new Function(...Object.keys(imports), `return ${recipe}`)(...Object.values(imports));
+  const namesOf = new Map();
   let current;
   function Note({ name }) {
     current = useDocument(bucket, "ann", name);
+    const { doc } = current;
+    if (!namesOf.has(doc)) namesOf.set(doc, new Set());
+    namesOf.get(doc).add(name);
     return current.status?.synced ? name : "";
   }
   const container = document.createElement("div");
@@ -47,6 +51,7 @@ test("the hook keeps one provider under StrictMode, and loses no edit when its d
   }
   root.unmount();
   await until(() => open.size === 0);
+  assert.ok([...namesOf.values()].every(({ size }) => size === 1), "a render has got the document of another name");
   assert.equal(connections, 3); // StrictMode runs the first effect twice
   for (const name of names) assert.equal(await readAnew(t, kinds.yjs, bucket.stream(name)), name);
 });
