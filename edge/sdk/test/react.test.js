@@ -38,6 +38,8 @@ test("the hook keeps one provider under StrictMode, and loses no edit when its d
     const { doc } = current;
     if (!namesOf.has(doc)) namesOf.set(doc, new Set());
     namesOf.get(doc).add(name);
+    const { status } = current;
+    useEffect(() => (status?.loaded ? () => kinds.yjs.type(doc, "!") : undefined), [doc, status?.loaded]);
     return current.status?.synced ? name : "";
   }
   const container = document.createElement("div");
@@ -53,5 +55,5 @@ test("the hook keeps one provider under StrictMode, and loses no edit when its d
   await until(() => open.size === 0);
   assert.ok([...namesOf.values()].every(({ size }) => size === 1), "a render has got the document of another name");
   assert.equal(connections, 3); // StrictMode runs the first effect twice
-  for (const name of names) assert.equal(await readAnew(t, kinds.yjs, bucket.stream(name)), name);
+  for (const name of names) assert.equal(await readAnew(t, kinds.yjs, bucket.stream(name)), `${name}!`);
 });
