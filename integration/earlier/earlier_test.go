@@ -153,6 +153,9 @@ func extend(t *testing.T, client *wire.Client, a answer) answer {
 		return a
 	}
 	more, inJSON := []byte(`{"more":true}`), a.Header["Content-Type"] == "application/json"
+	if !inJSON {
+		more = []byte("\x04more") // with its length, as a bucket with the setting yjs requires
+	}
 	w := writer{t: t, client: client}
 	next := w.append(a.Path, string(more), wire.Type(a.Header["Content-Type"])).Next()
 	if old, ends := bytes.CutSuffix(a.Body, []byte("]")); inJSON && ends {
