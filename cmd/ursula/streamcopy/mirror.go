@@ -375,6 +375,9 @@ func (m *mirror) closeWith(ctx context.Context, q *client.Sequence) (err error) 
 	var final client.Outcome
 	if m.target.conditional {
 		final, err = m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: q})
+		if q == nil && isTemporary(err) && ctx.Err() == nil { // the client has sent it once, and its outcome is unknown
+			return fmt.Errorf("%w: %w", errChanged, err)
+		}
 	} else {
 		final.Next, err = m.stream.Close(ctx)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net/http"
 	"regexp"
@@ -360,6 +361,31 @@ func TestADocumentIsClosedAndStaysRecognized(t *testing.T) {
 		from.do("DELETE", "s/a", "")
 		newRun(from, to, true, "a").finish(t, true)
 		expect(t, "status", to.try("HEAD", "s/a", "").status, http.StatusNotFound)
+	}
+}
+
+// A closure without a checkpoint is sent once, so the copy must look again if it gets no answer.
+func TestAClosureWithoutAnAnswerIsSettled(t *testing.T) {
+	for _, delivered := range []bool{false, true} {
+		from, to := newSites(t)
+		to.settings.Yjs = true
+		lost := 0
+		to.around = func(r *http.Request, serve func() *http.Response) (*http.Response, error) {
+			switch {
+			case r.Method != http.MethodPost || r.Header.Get("Stream-Closed") == "":
+			case r.Header.Get("Producer-Id") != "":
+				r.Header.Set("Content-Type", asBytes) // so that the bucket ignores it
+			case lost == 0:
+				if lost++; delivered {
+					serve()
+				}
+				return nil, io.ErrUnexpectedEOF
+			}
+			return serve(), nil
+		}
+		from.create("s/a", asBytes, frame(3), "Stream-Closed", "true")
+		copyOnce(t, from, to, true)
+		expect(t, "closed, and lost answers", fmt.Sprint(to.header("s/a", "Stream-Closed"), lost), "true1")
 	}
 }
 
