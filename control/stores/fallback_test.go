@@ -57,6 +57,28 @@ func TestWhoAnswers(t *testing.T) {
 	}
 }
 
+func TestATrustedStoreIsBypassedOnlyAfterAnError(t *testing.T) {
+	for name, row := range map[string]struct {
+		store, peers source
+		want         byte
+		err          error
+	}{
+		"slow":      {store: source{delay: time.Minute}, want: 's'},
+		"failing":   {store: source{err: objstore.ErrUnavailable}, want: 'p'},
+		"not found": {store: source{err: objstore.ErrNotFound}, err: objstore.ErrNotFound},
+		"an outage": {store: source{err: objstore.ErrUnavailable}, peers: source{delay: time.Hour}, err: objstore.ErrUnavailable},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			row.store.content, row.peers.content = 's', 'p'
+			yes, got := func() bool { return true }, make([]byte, 1)
+			b := fallback{Store: row.store, peers: row.peers, usable: yes, trusted: yes}
+			if _, err := b.Get(t.Context(), "a.x", got, 0); !errors.Is(err, row.err) || got[0] != row.want {
+				t.Errorf("%s: %q, %v", name, got, err)
+			}
+		})
+	}
+}
+
 func TestASlowStoreIsSkippedForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := fallback{Store: source{delay: time.Hour}, peers: source{content: 'p'}, usable: func() bool { return true }}

@@ -211,6 +211,8 @@ type fallback struct {
 
 	peers  objstore.Store // reads the same objects through other servers
 	usable func() bool    // reports whether peers is worth asking now; it does not block
+	// trusted, which may be nil, reports that the store is not known to fail. It then gets all the time that it needs.
+	trusted func() bool
 
 	slowUntil atomic.Pointer[time.Time]
 }
@@ -249,6 +251,9 @@ func (f *fallback) Peek(ctx context.Context, key string, length int, use func(he
 // ask tries the store and then the peers; a store that was slow a moment ago is skipped. If the
 // peers fail, too, a store that was only slow gets all the time that it needs.
 func (f *fallback) ask(ctx context.Context, read func(context.Context, objstore.Store) error) (err error) {
+	if f.trusted != nil && f.trusted() {
+		return f.askTrusted(ctx, read)
+	}
 	if !f.usable() {
 		return read(ctx, f.Store)
 	}
@@ -269,6 +274,20 @@ func (f *fallback) ask(ctx context.Context, read func(context.Context, objstore.
 	}
 	if slow {
 		return read(ctx, f.Store)
+	}
+	return err
+}
+
+// askTrusted asks the peers only after an error. A store that fails now and then is never known to fail for long.
+func (f *fallback) askTrusted(ctx context.Context, read func(context.Context, objstore.Store) error) error {
+	err := read(ctx, f.Store)
+	if !errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil || !f.usable() {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
+	defer cancel()
+	if other := read(ctx, f.peers); answered(other) {
+		return other
 	}
 	return err
 }
