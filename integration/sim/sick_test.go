@@ -52,7 +52,8 @@ func TestAHungLeaderIsReplaced(t *testing.T) {
 					s.must(s.probe("/metrics", 200, "", sick))
 					s.must(s.probe("/readyz", 503, "not ready", sick))
 					s.must(s.probe("/readyz", 200, "ready", s.without(sick)...))
-					s.must(s.serveBy(time.Now().Add(time.Second), s.without(sick)...))
+					// A fault that blocks no append starts the elections only when it is detected.
+					s.must(s.serveBy(time.Now().Add(max(time.Second, resumeLimit-time.Since(began))), s.without(sick)...))
 					time.Sleep(5 * time.Second)
 				}
 
