@@ -12,8 +12,10 @@ import (
 	"testing"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/httpapi/async"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/httpapi/sse"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -65,6 +67,37 @@ func BenchmarkAppend(b *testing.B) {
 	h := New(Options{Access: access.AllowAll{}, Writer: instant{}})
 	b.Run("text", func(b *testing.B) { run(b, h, "text/plain", payload) })
 	b.Run("json", func(b *testing.B) { run(b, h, "application/json", `{"k":"`+payload[:248]+`"}`) })
+}
+
+// BeginAppends implements store.Appender.
+func (w instant) BeginAppends(appends []*store.Append) {
+	for _, a := range appends {
+		a.Reply.Appended(w.Append(a.Context, &a.Command))
+	}
+}
+
+// Complete implements async.Completion.
+func (instant) Complete() {}
+
+// BenchmarkAsyncAppend is what a POST costs between an event loop and the store.
+func BenchmarkAsyncAppend(b *testing.B) {
+	run := func(b *testing.B, contentType, payload string) {
+		loop, w := New(Options{Access: access.AllowAll{}, Writer: instant{}}).Async(instant{}), &sink{http.Header{}}
+		request := async.Request{Body: []byte(payload), Completion: instant{}, HTTP: &http.Request{
+			Method: "POST", URL: &url.URL{Path: "/v1/stream/bench/stream-1"}, ProtoMajor: 1, ProtoMinor: 1,
+			Header: http.Header{"Content-Type": {contentType}}, ContentLength: int64(len(payload)),
+		}}
+		b.ReportAllocs()
+		for b.Loop() {
+			responder := loop.Prepare(w.head, request)
+			loop.Submit()
+			responder.Respond(w)
+		}
+	}
+	payload := strings.Repeat("x", 256)
+	b.Run("text", func(b *testing.B) { run(b, "text/plain", payload) })
+	b.Run("binary", func(b *testing.B) { run(b, stream.DefaultContentType, payload) })
+	b.Run("json", func(b *testing.B) { run(b, "application/json", `{"k":"`+payload[:248]+`"}`) })
 }
 
 // BenchmarkAppendBatch is what 100 JSON records of 256 bytes cost in one batch and singly, with a store in memory, from the request to the
