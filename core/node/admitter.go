@@ -1,25 +1,44 @@
 package node
 
 import (
+	"context"
 	"slices"
 
 	"ursula/core/base/buggify"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
-// admitter takes commands through the steps of proposer.proposeTo without blocking. It refuses nothing: a command that
-// does not pass at once gets forward.ErrWaits, and proposeTo decides about it.
+// admitter admits the commands of clients, in two stages: reserve, once for a request, and proposer.admit, for each group that the
+// command is sent to. Goroutines (writer) and event loops (begin) run both, so a new check belongs in one of them.
 type admitter struct {
 	proposer *proposer
 	memory   *memory
 	expiry   *expiry
 }
 
+// reserve checks that the cluster can take a command, and reserves memory for its data. The caller releases size. Unless mayWait
+// is set, reserve does not block.
+func (a *admitter) reserve(ctx context.Context, id uint32, c *stream.Command, mayWait bool) (size int64, err error) {
+	// This node may see the upgrade of a group before that of the member list.
+	if groups := a.proposer.groups; c.SeqSpan > 0 && groups.Level() < 2 && groups.At(id).Level() < 2 {
+		return 0, store.ErrNoSeqRange
+	}
+	if err := a.memory.checkSize(id, c); err != nil {
+		return 0, err
+	}
+	if !mayWait {
+		return a.memory.admit(id, c)
+	}
+	size, err = a.memory.await(ctx, id, c)
+	return size, replica.Unavailable(err)
+}
+
 // begin admits proposals for a group, and passes those that need not wait to submit. It has the contract of
-// forward.Node.BeginHere.
+// forward.Node.BeginHere. It refuses nothing: a command that fails a check gets forward.ErrWaits, and a goroutine admits it again.
 func (a *admitter) begin(g *replica.Group, proposals []group.Proposal, reply group.Reply, submit func([]*group.Proposal, group.Reply) error) error {
 	in := &admission{Reply: reply, admitter: a, group: g, admitted: make([]*group.Proposal, 0, len(proposals))}
 	var waiting []stream.Name
@@ -57,14 +76,15 @@ type admission struct {
 }
 
 func (in *admission) admit(p *group.Proposal) bool {
-	if buggify.Fail("node: a command cannot be proposed without waiting") || in.proposer.mustWait(in.group, p.Command) {
+	if buggify.Fail("node: a command cannot be proposed without waiting") {
 		return false
 	}
-	if in.memory.checkSize(in.group.ID, p.Command) != nil {
-		return false
-	}
-	size, err := in.memory.admit(in.group.ID, p.Command)
+	size, err := in.reserve(p.Context, in.group.ID, p.Command, false)
 	if err != nil {
+		return false
+	}
+	if refused, err := in.proposer.admit(p.Context, in.group, nil, p.Command, false); refused != nil || err != nil {
+		in.memory.Release(size)
 		return false
 	}
 	in.proposer.stamp(p.Command)

@@ -225,11 +225,11 @@ func (n *Node) wireStreams() {
 		now: o.Now, log: o.Logger, kick: make(chan struct{}, 1),
 		clock: clockWatch{log: o.Logger, began: time.Now(), off: make(map[string]bool)},
 	}
+	admitter := &admitter{proposer: n.proposer, memory: n.memory, expiry: n.expiry}
 	n.writer = &writer{
-		groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, expiry: n.expiry,
+		groups: n.groups, proposer: n.proposer, admitter: admitter, memory: n.memory, reader: n.reader, forks: n.forks, expiry: n.expiry,
 		resolver: fork.Resolver{Streams: n.reader, Memory: n.memory, Clustered: o.Cluster != nil}, maxProducers: o.MaxProducers,
 	}
-	admitter := &admitter{proposer: n.proposer, memory: n.memory, expiry: n.expiry}
 	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
 	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter}
 	n.Reader, n.Seeker, n.Writer = folded.NewReader(n.reader), n.reader, n.writer

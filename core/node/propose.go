@@ -11,6 +11,7 @@ import (
 	"ursula/core/base/invariants"
 	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -61,25 +62,13 @@ type engine interface {
 
 // proposeTo admits, stamps and proposes a command. A leader on another node does all of that again.
 func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c *stream.Command) (stream.Result, error) {
-	if err := p.store.Gate.Admit(ctx, c); err != nil {
-		return stream.Result{}, err
+	asked := c.Expiry
+	if refused, err := p.admit(ctx, g, e, c, true); refused != nil || err != nil {
+		return stream.Result{Err: refused}, err
 	}
 	load, size := p.journal.load(g.ID), int64(len(c.Data)+entryOverhead)
 	load.Add(size)
 	defer load.Add(-size)
-	if err := p.upgrade(ctx, g, e, c); err != nil {
-		return stream.Result{}, err
-	}
-	asked := c.Expiry
-	if g.Engine != nil { // otherwise the leader does this
-		// Fetch, so that the group does not wait for the disk. After other errors it repairs its index first.
-		if g.Leads() && errors.Is(g.Fetch(c.Name), replica.ErrDiskStalled) {
-			return stream.Result{}, fmt.Errorf("%w: %w", group.ErrUnknownOutcome, replica.ErrDiskStalled)
-		}
-		if refused, err := p.policy.Admit(ctx, g, c); refused != nil || err != nil {
-			return stream.Result{Err: refused}, err
-		}
-	}
 	p.stamp(c)
 	defer p.stamped(c.Op)
 	buggify.Delay("node: between stamping a command and proposing it")
@@ -91,11 +80,45 @@ func (p *proposer) proposeTo(ctx context.Context, g *replica.Group, e engine, c 
 	return r, err
 }
 
-// mustWait reports whether a command needs proposeTo, because a step before the proposal may block. Otherwise it has applied
-// the bucket's settings.
-func (p *proposer) mustWait(g *replica.Group, c *stream.Command) bool {
-	return !p.store.Gate.IsOpen() || p.upgrades(g, c) || g.Leads() && g.Engine.Replica().NeedsFetch(c.Name) ||
-		g.Engine != nil && (p.policy.Lacks(c) || p.policy.Apply(g, c) != nil)
+// admit runs the checks that precede every proposal, on goroutines and on event loops. Unless mayWait is set, a check that would
+// block returns forward.ErrWaits instead, and e is not used.
+func (p *proposer) admit(ctx context.Context, g *replica.Group, e engine, c *stream.Command, mayWait bool) (refused, err error) {
+	if err := p.passGate(ctx, c, mayWait); err != nil {
+		return nil, err
+	}
+	if err := p.upgrade(ctx, g, e, c, mayWait); err != nil {
+		return nil, err
+	}
+	if g.Engine == nil { // the leader runs the other checks
+		return nil, nil
+	}
+	if err := prefetch(g, c.Name, mayWait); err != nil {
+		return nil, err
+	}
+	return p.policy.Admit(ctx, g, c, mayWait)
+}
+
+func (p *proposer) passGate(ctx context.Context, c *stream.Command, mayWait bool) error {
+	if mayWait {
+		return p.store.Gate.Admit(ctx, c)
+	}
+	if !p.store.Gate.IsOpen() {
+		return forward.ErrWaits
+	}
+	return nil
+}
+
+// prefetch loads a stream's entry on the leader, so that the group does not wait for the disk. It reports only a stalled disk:
+// after other errors the group repairs its index first.
+func prefetch(g *replica.Group, name stream.Name, mayWait bool) error {
+	switch {
+	case !g.Leads():
+	case !mayWait && g.Engine.Replica().NeedsFetch(name):
+		return forward.ErrWaits
+	case mayWait && errors.Is(g.Fetch(name), replica.ErrDiskStalled):
+		return fmt.Errorf("%w: %w", group.ErrUnknownOutcome, replica.ErrDiskStalled)
+	}
+	return nil
 }
 
 // conclude follows the outcome of a proposal.
@@ -168,9 +191,12 @@ func census(groups *replica.Set) (streams, expired int64) {
 
 // upgrade raises the group to the highest feature version that all members support. It refuses a command that needs a
 // higher one: the client may retry after the cluster's upgrade.
-func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *stream.Command) error {
+func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *stream.Command, mayWait bool) error {
 	if !p.upgrades(g, c) {
 		return nil
+	}
+	if !mayWait {
+		return forward.ErrWaits
 	}
 	level := p.groups.Level()
 	if c.Level() > level {

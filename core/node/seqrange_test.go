@@ -34,3 +34,25 @@ func TestARangeOfSequenceNumbersWaitsForAllMembers(t *testing.T) {
 		}
 	})
 }
+
+// A follower may apply the upgrade of a group before it gets the member list that caused it.
+func TestAnUpgradedGroupTakesARangeFromGoroutinesAndEventLoops(t *testing.T) {
+	var common atomic.Uint64
+	known := func(c *trio) {
+		c.tune = func(o *Options) { o.Cluster.Calls, o.Cluster.Level = starter{o.Cluster.Calls, c, nil}, common.Load }
+	}
+	onTrio(t, known, func(t *testing.T, c *trio) {
+		common.Store(2)
+		leader, followers := c.leads("v1/a")
+		mustCreate(t, leader.Node, creation("v1/a", "text/plain"))
+		settled()
+		common.Store(1)
+		appends := pipelined(t, "v1/a", "p", "a b")
+		for i, a := range appends {
+			a.Command.Producer.Seq, a.Command.SeqSpan = uint64(2*i+1), 1
+		}
+		wantAppended(t, followers[0].Node, appends[:1])
+		mustAppend(t, followers[0].Node, &appends[1].Command)
+		c.wantContent("v1/a", "ab")
+	})
+}

@@ -15,6 +15,7 @@ import (
 type writer struct {
 	groups       *replica.Set
 	proposer     *proposer
+	admitter     *admitter
 	memory       *memory
 	reader       *reader
 	forks        *fork.Driver
@@ -24,23 +25,13 @@ type writer struct {
 	maxProducers int
 }
 
-// admit reserves memory for the data of a command, and returns its size.
-func (w *writer) admit(ctx context.Context, c *stream.Command) (size int64, err error) {
-	group := w.groups.GroupOf(c.Name)
-	if err := w.memory.checkSize(group, c); err != nil {
-		return 0, err
-	}
-	size, err = w.memory.await(ctx, group, c)
-	return size, replica.Unavailable(err)
-}
-
 // forkTries limits how often the creation of a fork starts over because its source has changed.
 const forkTries = 10
 
 // Create implements store.Writer. A pending fork that holds the name is completed first, and then treated like any
 // existing stream.
 func (w *writer) Create(ctx context.Context, c *stream.Command) (stream.Result, error) {
-	size, err := w.admit(ctx, c)
+	size, err := w.admitter.reserve(ctx, w.groups.GroupOf(c.Name), c, true)
 	if err != nil {
 		return stream.Result{}, err
 	}
@@ -89,9 +80,6 @@ func (w *writer) tryCreate(ctx context.Context, c *stream.Command) (r stream.Res
 // Append implements store.Writer.
 func (w *writer) Append(ctx context.Context, c *stream.Command) (stream.Result, error) {
 	c.Op = stream.OpAppend
-	if c.SeqSpan > 0 && w.groups.Level() < 2 {
-		return stream.Result{}, store.ErrNoSeqRange
-	}
 	return w.Change(ctx, c)
 }
 
@@ -100,7 +88,7 @@ func (w *writer) Change(ctx context.Context, c *stream.Command) (stream.Result, 
 	if err := w.resolvePosition(ctx, c); err != nil {
 		return stream.Result{}, err
 	}
-	size, err := w.admit(ctx, c)
+	size, err := w.admitter.reserve(ctx, w.groups.GroupOf(c.Name), c, true)
 	if err != nil {
 		return stream.Result{}, err
 	}

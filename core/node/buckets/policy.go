@@ -11,6 +11,7 @@ import (
 	"ursula/core/base/ask"
 	"ursula/core/base/backoff"
 	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -120,37 +121,43 @@ func (p *Policy) Follow(ctx context.Context) {
 	}
 }
 
-// Lacks reports whether Admit may have to read the settings for a command: the node has just started, or may not have
-// heard of a bucket that is about to get its first stream.
-func (p *Policy) Lacks(c *stream.Command) bool {
-	return c.Op == stream.OpBucket && c.Gate == stream.GateOpen ||
-		c.Op == stream.OpCreate && p.known.Load().buckets == nil
-}
-
-// Admit is Apply for callers that can wait. It first reads the settings if necessary. Before it refuses a command, it makes
+// Admit applies the settings of its bucket to a command. It first reads them if necessary. Before it refuses a command, it makes
 // sure that the replica has everything acknowledged: the command may be a repetition of one that another leader accepted.
-func (p *Policy) Admit(ctx context.Context, g *replica.Group, c *stream.Command) (refused, err error) {
-	if err := p.catchUp(ctx, g, c); err != nil {
+// Unless mayWait is set, it returns forward.ErrWaits instead of blocking.
+func (p *Policy) Admit(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) (refused, err error) {
+	if err := p.catchUp(ctx, g, c, mayWait); err != nil {
 		return nil, err
 	}
 	if c.Op == stream.OpCreate && p.Of(c.Name.Bucket()).TTL > 0 {
-		if err := p.awaitLeader(ctx, g); err != nil {
+		if err := p.awaitLeader(ctx, g, mayWait); err != nil {
 			return nil, err
 		}
 	}
-	if p.Apply(g, c) == nil {
+	if p.apply(g, c) == nil {
 		return nil, nil
 	}
-	if err := g.Confirm(ctx); err != nil {
+	if err := confirm(ctx, g, mayWait); err != nil {
 		return nil, err
 	}
-	return p.Apply(g, c), nil
+	return p.apply(g, c), nil
 }
 
-// catchUp returns once the node knows the settings that a command for one of its replicas needs.
-func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Command) error {
-	if !p.Lacks(c) {
+func confirm(ctx context.Context, g *replica.Group, mayWait bool) error {
+	if !mayWait {
+		return forward.ErrWaits
+	}
+	return g.Confirm(ctx)
+}
+
+// catchUp returns once the node knows the settings that a command for one of its replicas needs. It may lack them if it has just
+// started, or has not heard of a bucket that is about to get its first stream.
+func (p *Policy) catchUp(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) error {
+	lacks := c.Op == stream.OpBucket && c.Gate == stream.GateOpen || c.Op == stream.OpCreate && p.known.Load().buckets == nil
+	if !lacks {
 		return nil
+	}
+	if !mayWait {
+		return forward.ErrWaits
 	}
 	if c.Op == stream.OpCreate && c.Name.Bucket() == stream.DefaultBucket {
 		if configured, err := builtInConfigured(ctx, g); !configured {
@@ -183,20 +190,20 @@ func markedConfigured(g *replica.Group) bool {
 }
 
 // awaitLeader returns once this node leads the group, or knows who does.
-func (p *Policy) awaitLeader(ctx context.Context, g *replica.Group) error {
+func (p *Policy) awaitLeader(ctx context.Context, g *replica.Group, mayWait bool) error {
 	if g.Engine.Leads() {
 		return nil
 	}
 	if leader, _ := g.Raft.Leader(); leader != "" && leader != p.o.NodeID {
 		return nil
 	}
-	return g.Confirm(ctx)
+	return confirm(ctx, g, mayWait)
 }
 
-// Apply gives a new stream its bucket's TTL, and returns an error that wraps stream.ErrBucketFull if a command would
+// apply gives a new stream its bucket's TTL, and returns an error that wraps stream.ErrBucketFull if a command would
 // exceed a limit. It does nothing unless this node leads the group: only the leader knows which streams exist and which
 // commands are repetitions.
-func (p *Policy) Apply(g *replica.Group, c *stream.Command) (err error) {
+func (p *Policy) apply(g *replica.Group, c *stream.Command) (err error) {
 	if !c.Op.HasQuota() {
 		return nil
 	}
