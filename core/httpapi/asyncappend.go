@@ -40,20 +40,22 @@ type asyncAppend struct {
 }
 
 // Prepare implements async.Handler.
-func (a *asyncAppender) Prepare(response http.Header, request async.Request) async.Responder {
+func (a *asyncAppender) Prepare(response http.Header, request async.Request) (responder async.Responder) {
 	h, r := a.handler, request.HTTP
-	t, err := parseTarget(r.URL)
-	if err != nil || routeOf(r, t) != appendStream || h.checkLevel(t) != nil {
+	if request.Pipelined && a.wasPost || !h.enter(response, r) {
 		return nil
 	}
-	if h.writeOrigins.check(r) != nil || request.Pipelined && a.wasPost {
+	defer func() {
+		if responder == nil { // declined, or a panic
+			h.tracker.leave()
+		}
+	}()
+	in, err := h.admit(response, r)
+	switch {
+	case err != nil || in.invalid != nil || routeOf(r, in.target) != appendStream:
 		return nil
-	}
-	if hasAwareness(r.URL.RawQuery) {
-		return a.preparePost(response, request, t)
-	}
-	if checkInputs(response, r, t) != nil || !h.tracker.enter() {
-		return nil
+	case in.isChannel:
+		return a.preparePost(response, request, in.target)
 	}
 	p, ok := a.free.Get().(*asyncAppend)
 	if !ok {
@@ -61,11 +63,9 @@ func (a *asyncAppender) Prepare(response http.Header, request async.Request) asy
 	}
 	p.appender, p.request, p.completion = a, r, request.Completion
 	p.Context, p.Follows, p.Reply = r.Context(), request.Pipelined, p
-	if !p.prepare(t.name, request.Body) {
+	if !p.prepare(in.target.name, request.Body) {
 		return nil
 	}
-	h.setCommon(response, r)
-	advertisePath(response, t)
 	a.prepared, a.wasPost = append(a.prepared, &p.Append), false
 	return p
 }
@@ -114,17 +114,16 @@ func (p *asyncAppend) Appended(result stream.Result, err error) {
 
 // Respond implements async.Responder.
 func (p *asyncAppend) Respond(w http.ResponseWriter) {
+	defer p.appender.handler.tracker.leave()
 	defer p.release()
 	defer p.grant.End()
 	p.body.release(p.err == nil)
 	p.appender.handler.appends.respond(w, p.request, &p.Command, &p.result, p.err)
 }
 
-// release ends the request. After an error p is not reused, because its command may still be in progress.
+// release recycles p, except after an error, because its command may still be in progress.
 func (p *asyncAppend) release() {
-	a := p.appender
-	a.handler.tracker.leave()
-	if p.err == nil {
+	if a := p.appender; p.err == nil {
 		*p = asyncAppend{}
 		a.free.Put(p)
 	}

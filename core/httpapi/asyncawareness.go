@@ -42,20 +42,17 @@ func (h *Handler) postAsync(response http.Header, request async.Request, t targe
 		return nil
 	}
 	key, err := checkAwareness(response, r, t)
-	if err != nil || !h.tracker.enter() {
+	if err != nil {
 		return nil
 	}
 	if grant, ok := h.auth.try(r, access.Append, string(t.name), false); ok {
 		if position, ok := h.awareness.hub.TryPost(grant.Client, key, request.Body); ok {
 			grant.End()
-			h.setCommon(response, r)
-			advertisePath(response, t)
 			describeAwareness(response)
 			return &asyncPost{h.tracker, position}
 		}
 		grant.Cancel()
 	}
-	h.tracker.leave()
 	return nil
 }
 

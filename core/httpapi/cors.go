@@ -50,7 +50,7 @@ func (rs *readOrigins) set(head http.Header, r *http.Request) {
 
 // preflight answers a browser's CORS preflight. It allows whichever request headers the browser asks for. A fixed list
 // would not do, because web pages also send arbitrary headers for tracing libraries and proxies.
-func preflight(w http.ResponseWriter, r *http.Request) {
+func preflight(w http.ResponseWriter, r *http.Request) error {
 	head := w.Header()
 	head["Access-Control-Allow-Methods"] = corsMethods
 	head["Access-Control-Allow-Headers"] = []string{requestHeaders}
@@ -61,6 +61,7 @@ func preflight(w http.ResponseWriter, r *http.Request) {
 	vary(head, byRequestHeaders)
 	head["Allow"] = allow
 	w.WriteHeader(http.StatusNoContent)
+	return nil
 }
 
 // maxFieldList is the maximum length, in bytes, of the list of header names that the response to a CORS preflight

@@ -3,9 +3,12 @@ package httpapi
 import (
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"ursula/core/feed"
+	"ursula/core/httpapi/async"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -47,6 +50,12 @@ func TestRequestsForAnotherServer(t *testing.T) {
 		if s.expect(r, 200); r.body != c.want {
 			t.Errorf("%s %s: %q, want %q", c.method, c.path, r.body, c.want)
 		}
+	}
+	post := httptest.NewRequest("POST", Root+"s", strings.NewReader("more"))
+	post.Header.Set("Content-Type", "text/plain")
+	if p := s.h.Async(nil).Prepare(http.Header{}, async.Request{HTTP: post, Body: []byte("more")}); p != nil {
+		p.Respond(httptest.NewRecorder())
+		t.Error("an event loop has taken an append that is for another server")
 	}
 	failure = store.ErrUnavailable
 	s.expect(s.do("POST", "s", "more", "Content-Type", "text/plain"), 503, "Retry-After", "1")

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -13,7 +12,6 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
 	"ursula/core/stream"
-	"ursula/docs"
 )
 
 // Handler is the http.Handler that serves the Durable Streams Protocol. Do not mount it in an http.ServeMux. A ServeMux
@@ -139,8 +137,7 @@ const reserved = "__ds"
 
 // ServeHTTP serves one request.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h.setCommon(w.Header(), r)
-	if !h.tracker.enter() {
+	if !h.enter(w.Header(), r) {
 		h.errs.fail(w, r, errDraining, stream.Result{})
 		return
 	}
@@ -154,49 +151,22 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// setCommon sets the security headers that every response has, and the CORS headers where needed. A request with an
-// Origin header needs the CORS headers. So does every GET, even without Origin, because a cache may later serve the
-// same response to a browser.
-func (h *Handler) setCommon(head http.Header, r *http.Request) {
-	head["X-Content-Type-Options"] = noSniff
-	head["Cross-Origin-Resource-Policy"] = crossOrigin
-	if r.Method == http.MethodGet || r.Header["Origin"] != nil {
-		h.readOrigins.set(head, r)
-	}
-}
-
 // route serves a request by its path. If it returns an error, it has written nothing.
 func (h *Handler) route(w http.ResponseWriter, r *http.Request) error {
-	if r.Method == http.MethodOptions {
-		preflight(w, r)
-		return nil
-	}
-	if err := h.writeOrigins.check(r); err != nil {
-		return err
-	}
-	switch r.URL.Path {
-	case "/":
-		return greet(w, r)
-	case descriptionPath:
-		return document(w, r, "application/yaml", docs.OpenAPI)
-	}
-	t, err := parseTarget(r.URL)
+	in, err := h.admit(w.Header(), r)
 	if err != nil {
 		return err
 	}
-	advertisePath(w.Header(), t)
-	isChannel := t.part == "" && t.name != "" && hasAwareness(r.URL.RawQuery) // on other routes, checkInputs refuses the parameter
-	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read || isChannel || asksForSnapshot(r.URL)) {
-		return store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
+	if in.invalid != nil {
+		r = refuseAfterAsk(r, in.invalid)
 	}
-	if isChannel {
+	t := in.target
+	switch {
+	case in.static != nil:
+		return in.static(w, r)
+	case in.isChannel:
 		h.awareness.serve(w, r, t)
 		return nil
-	}
-	if err := cmp.Or(checkInputs(w.Header(), r, t), h.checkLevel(t)); err != nil {
-		r = refuseAfterAsk(r, err)
-	}
-	switch {
 	case t.part == reserved:
 		return h.control.serve(w, r, t)
 	case t.part != "":

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"ursula/docs"
 )
 
 // routes is a bit set of routes. A route is an HTTP method together with a kind of URL, such as PUT of a stream. Each
@@ -150,6 +152,10 @@ All requests: BASE/v1/openapi.yaml
 
 // descriptionPath is the URL path of docs/openapi.yaml.
 const descriptionPath = "/v1/openapi.yaml"
+
+func describeAPI(w http.ResponseWriter, r *http.Request) error {
+	return document(w, r, "application/yaml", docs.OpenAPI)
+}
 
 // greet serves "/" with a short text that tells a human visitor the URLs under which streams are served.
 func greet(w http.ResponseWriter, r *http.Request) error {

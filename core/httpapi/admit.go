@@ -1,0 +1,62 @@
+package httpapi
+
+import (
+	"cmp"
+	"net/http"
+
+	"ursula/core/httpapi/access"
+	"ursula/core/store"
+)
+
+// An append takes the same steps in ServeHTTP and on an event loop: enter, admit, the access policy, and appender.prepare. A new check
+// belongs in admit, or in prepare if it needs the permission, the command or the body.
+
+// enter begins a response, and counts its request until tracker.leave. It returns false, and counts nothing, during a drain.
+//
+// Every response has the security headers. A request with an Origin header needs the CORS headers. So does every GET, even without
+// Origin, because a cache may later serve the same response to a browser.
+func (h *Handler) enter(response http.Header, r *http.Request) bool {
+	response["X-Content-Type-Options"] = noSniff
+	response["Cross-Origin-Resource-Policy"] = crossOrigin
+	if r.Method == http.MethodGet || r.Header["Origin"] != nil {
+		h.readOrigins.set(response, r)
+	}
+	return h.tracker.enter()
+}
+
+// admitted is a request that has passed Handler.admit.
+type admitted struct {
+	target    target
+	static    func(http.ResponseWriter, *http.Request) error // serves a request that has no target
+	isChannel bool                                           // the request is for an awareness channel of the target
+	invalid   error                                          // refuses the request once the access policy has allowed it
+}
+
+// admit runs the checks that precede the access policy. It does not block, and changes only the response's header.
+func (h *Handler) admit(response http.Header, r *http.Request) (admitted, error) {
+	if r.Method == http.MethodOptions {
+		return admitted{static: preflight}, nil
+	}
+	if err := h.writeOrigins.check(r); err != nil {
+		return admitted{}, err
+	}
+	switch r.URL.Path {
+	case "/":
+		return admitted{static: greet}, nil
+	case descriptionPath:
+		return admitted{static: describeAPI}, nil
+	}
+	t, err := parseTarget(r.URL)
+	if err != nil {
+		return admitted{}, err
+	}
+	advertisePath(response, t)
+	isChannel := t.part == "" && t.name != "" && hasAwareness(r.URL.RawQuery) // on other routes, checkInputs refuses the parameter
+	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read || isChannel || asksForSnapshot(r.URL)) {
+		return admitted{}, store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
+	}
+	if isChannel {
+		return admitted{target: t, isChannel: true}, nil
+	}
+	return admitted{target: t, invalid: cmp.Or(checkInputs(response, r, t), h.checkLevel(t))}, nil
+}
