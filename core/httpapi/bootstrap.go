@@ -11,14 +11,6 @@ import (
 	"ursula/core/stream"
 )
 
-// bootstrapTries limits the attempts to prepare a bootstrap response from one starting point, which is a snapshot or an
-// offset.
-//
-// An attempt fails if a new snapshot, a trim or a recreation of the stream removes its starting point. The next attempt
-// then usually finds a different starting point, and the count of attempts restarts. So the limit ends only retries
-// that make no progress.
-const bootstrapTries = 3
-
 // bootstrap holds the content of a bootstrap response, which gives a new reader of a stream its snapshot, and the
 // messages after it.
 type bootstrap struct {
@@ -75,38 +67,23 @@ func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 }
 
 func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstrap, err error) {
-	var last stream.Info
-	for tries := 0; tries < bootstrapTries && r.Context().Err() == nil; tries++ {
-		b = &bootstrap{mem: reservation{memory: h.responses, client: t.client}}
-		if err = h.tryBootstrap(r, t.name, b); err == nil {
-			return b, nil
+	failed := store.Restart(r.Context(), h.present, t.name, func(info *stream.Info) bool {
+		b = &bootstrap{info: *info, mem: reservation{memory: h.responses, client: t.client}}
+		if err = h.tryBootstrap(r, t.name, b); err != nil {
+			b.release()
 		}
-		b.release()
-		if !errors.Is(err, errNoSnapshot) && !errors.Is(err, stream.ErrTrimmed) && !errors.Is(err, stream.ErrForeignOffset) {
-			break
-		}
-		if !sameStart(&b.info, &last) {
-			last, tries = b.info, 0
-		}
+		return errors.Is(err, errNoSnapshot) || errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset)
+	})
+	if failed != nil || err != nil {
+		return nil, cmp.Or(r.Context().Err(), failed, err)
 	}
-	return nil, cmp.Or(r.Context().Err(), err)
+	return b, nil
 }
 
-// sameStart reports whether bootstrap responses for the two stream states would start at the same snapshot or offset.
-func sameStart(a, b *stream.Info) bool {
-	if a.Snapshot != nil && b.Snapshot != nil {
-		return a.Snapshot.ID == b.Snapshot.ID
-	}
-	return a.Snapshot == b.Snapshot && a.ID == b.ID && a.First == b.First
-}
-
-// tryBootstrap makes one attempt to fill b: it opens a page for the stream's snapshot, and a page for the messages
+// tryBootstrap makes one attempt to fill b from b.info: it opens a page for the stream's snapshot, and a page for the messages
 // after it. There is no snapshot page if the stream has no snapshot, or if the request has the parameter "after". The
 // caller must release b, even after an error.
 func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
-	if b.info, err = h.present.Head(r.Context(), name); err != nil {
-		return err
-	}
 	from := b.info.At(b.info.First)
 	if query := r.URL.Query(); query.Has("after") { // the client already has the data up to that offset, and needs no snapshot
 		b.info.Snapshot = nil

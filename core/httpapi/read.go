@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -263,7 +264,7 @@ func (q *query) relative() bool { return q.earliest() || q.records.by == fromTai
 // followRetention runs a read by calling serve. A concurrent trim may remove the data at which the read starts.
 // followRetention then retries the read, provided that it may start later (see query.relative). It returns the error
 // instead in two cases:
-//   - A retry has failed although there was no further trim, so another retry would not help.
+//   - Retries fail although there was no further trim (see store.Restart).
 //   - The read is from offset -1, and the stream has a snapshot. The snapshot replaces the trimmed data, so the client
 //     should not skip it. The error response points the client to the snapshot.
 //
@@ -272,28 +273,24 @@ func (q *query) relative() bool { return q.earliest() || q.records.by == fromTai
 // serve gets the stream's current state after a trim, and otherwise nil. If serve returns an error, it must
 // not have written a response.
 func (h *readHandler) followRetention(r *http.Request, q *query, serve func(current *stream.Info) error) error {
-	var first stream.Offset
 	err := serve(nil)
 	if errors.Is(err, store.ErrFoldLost) {
 		err = serve(nil)
 	}
-	for {
-		if !isTrimmed(err) || !q.relative() {
-			return err
-		}
-		info, failed := h.present.Head(r.Context(), q.target.name)
-		switch {
-		case failed != nil && q.earliest():
-			// For example, an edge has found the trim in a checkpoint, and can reach no node. Report the trim.
-			return err
-		case failed != nil:
-			return failed
-		case q.earliest() && info.Snapshot != nil, info.At(info.First) == first:
-			return err
-		}
-		first = info.At(info.First)
-		err = serve(&info)
+	if !isTrimmed(err) || !q.relative() {
+		return err
 	}
+	failed := store.Restart(r.Context(), h.present, q.target.name, func(info *stream.Info) bool {
+		if q.earliest() && info.Snapshot != nil {
+			return false
+		}
+		err = serve(info)
+		return isTrimmed(err) && q.relative()
+	})
+	if q.earliest() { // report the trim even if the lookup has failed: an edge may have found it in a checkpoint, and reach no node
+		return err
+	}
+	return cmp.Or(failed, err)
 }
 
 // wantsLines reports whether an Accept header prefers JSON messages as lines (NDJSON) to an array. A wildcard such as

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -85,8 +86,7 @@ func needsYjsRules(page *store.Page, r store.ReadRequest) bool {
 // isSeeded reports whether a document has a snapshot before its first update, whose content is therefore in no update.
 func isSeeded(info *stream.Info) bool { return info.Snapshot != nil && info.Snapshot.At == 0 }
 
-// documentTries limits the reads of a document whose snapshot is replaced meanwhile.
-const documentTries = 5
+var errSnapshotChanges = fmt.Errorf("%w: the document's snapshot keeps changing", store.ErrUnavailable)
 
 // readDocument corrects the result of a read in a bucket with the setting yjs. The provider decodes each response alone, so a
 // page ends between two appends. It handles no trim, so it gets the snapshot in place of trimmed updates. The returned page may
@@ -99,20 +99,21 @@ func (c configuredReader) readDocument(ctx context.Context, name stream.Name, r 
 		page.Release()
 		page, err = nil, errNoSnapshot
 	}
-	for tries := 0; isTrimmed(err) || errors.Is(err, errNoSnapshot); tries++ {
-		if tries == documentTries {
-			return nil, fmt.Errorf("%w: the document's snapshot keeps changing", store.ErrUnavailable)
-		}
-		info, failed := c.Head(ctx, name)
-		switch {
-		case failed != nil:
-			return nil, failed
-		case info.Snapshot == nil || !namespace.IsDocument(info.ContentType):
-			return nil, stream.ErrTrimmed
-		case !r.Earliest && info.Check(r.From) != nil:
-			return nil, stream.ErrForeignOffset
-		}
-		page, err = c.readWithSnapshot(ctx, &info, r)
+	if isTrimmed(err) || errors.Is(err, errNoSnapshot) {
+		failed := store.Restart(ctx, c.Reader, name, func(info *stream.Info) bool {
+			switch {
+			case info.Snapshot == nil || !namespace.IsDocument(info.ContentType):
+				err = stream.ErrTrimmed
+			case !r.Earliest && info.Check(r.From) != nil:
+				err = stream.ErrForeignOffset
+			default:
+				if page, err = c.readWithSnapshot(ctx, info, r); isTrimmed(err) || errors.Is(err, errNoSnapshot) {
+					err = errSnapshotChanges
+				}
+			}
+			return err == errSnapshotChanges
+		})
+		err = cmp.Or(failed, err)
 	}
 	if err != nil {
 		return nil, err

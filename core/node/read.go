@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -185,23 +186,21 @@ func (r *reader) begin(ctx context.Context, g *replica.Group, name stream.Name, 
 // read of a trimmed stream looks up that offset first.
 func (r *reader) beginElsewhere(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (stream.Plan, error) {
 	query := forward.Query{Name: name, Max: max(q.Max, 1), From: q.From, Now: q.Now, Since: q.Since}
-	for {
-		plan, err := g.Remote.Plan(ctx, &query)
-		outdated := errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset)
-		if !q.Earliest || !outdated {
-			return plan, err
-		}
-		info, failed := r.head(ctx, g, name)
-		switch {
-		case failed != nil:
-			return plan, failed
-		case info.First > 0 && info.Snapshot != nil:
-			return plan, stream.ErrTrimmed
-		case info.At(info.First) == query.From:
-			return plan, err
+	plan, err := g.Remote.Plan(ctx, &query)
+	outdated := func() bool { return errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset) }
+	if !q.Earliest || !outdated() {
+		return plan, err
+	}
+	failed := store.Restart(ctx, r, name, func(info *stream.Info) bool {
+		if info.First > 0 && info.Snapshot != nil {
+			err = stream.ErrTrimmed
+			return false
 		}
 		query.From, query.Since = info.At(info.First), time.Time{}
-	}
+		plan, err = g.Remote.Plan(ctx, &query)
+		return outdated()
+	})
+	return plan, cmp.Or(failed, err)
 }
 
 // plan finds the first bytes of a page, and reports whether the stream's TTL is due for renewal.

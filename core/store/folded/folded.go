@@ -8,6 +8,7 @@
 package folded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,40 +64,45 @@ func (r Reader) explain(info *stream.Info, err error) error {
 	return store.ErrFoldLost
 }
 
-// tries limits how often a read starts over because the fold was replaced meanwhile.
-const tries = 5
-
 var errReplaced = fmt.Errorf("%w: the stream was compacted during the read", store.ErrUnavailable)
 
 // Read implements store.Reader.
 func (r Reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
-	for range tries {
-		page, err := r.Reader.Read(ctx, name, q)
-		var info stream.Info
-		switch {
-		case err == nil && q.Earliest && page.Info.Fold.HasContent():
-			if r.passesOver(&page.Info) {
-				page.Info.Fold = nil
-				return page, nil
-			}
-			info = page.Info
-			page.Release()
-		case err == nil, !errors.Is(err, stream.ErrTrimmed) && !errors.Is(err, stream.ErrForeignOffset):
-			return page, err
-		default:
-			var failed error
-			if info, failed = r.Head(ctx, name); errors.Is(failed, store.ErrUnavailable) {
-				return nil, failed
-			}
-			if failed != nil || !info.InFold(q.From) && !(q.Earliest && info.Fold.HasContent()) || r.passesOver(&info) {
-				return nil, err
-			}
-		}
-		if page, err = r.readFold(ctx, info, q); err != errReplaced && err != store.ErrFoldLost {
-			return page, err
-		}
+	page, err := r.read(ctx, name, q)
+	if err == store.ErrFoldLost { // the fold is passed over now
+		page, err = r.read(ctx, name, q)
 	}
-	return nil, errReplaced
+	if err != errReplaced {
+		return page, err
+	}
+	failed := store.Restart(ctx, r.Reader, name, func(*stream.Info) bool {
+		page, err = r.read(ctx, name, q)
+		return err == errReplaced || err == store.ErrFoldLost
+	})
+	return page, cmp.Or(failed, err)
+}
+
+func (r Reader) read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	page, err := r.Reader.Read(ctx, name, q)
+	switch {
+	case err == nil && q.Earliest && page.Info.Fold.HasContent():
+		if r.passesOver(&page.Info) {
+			page.Info.Fold = nil
+			return page, nil
+		}
+		page.Release()
+		return r.readFold(ctx, page.Info, q)
+	case err == nil, !errors.Is(err, stream.ErrTrimmed) && !errors.Is(err, stream.ErrForeignOffset):
+		return page, err
+	}
+	info, failed := r.Head(ctx, name)
+	if errors.Is(failed, store.ErrUnavailable) {
+		return nil, failed
+	}
+	if failed != nil || !info.InFold(q.From) && !(q.Earliest && info.Fold.HasContent()) || r.passesOver(&info) {
+		return nil, err
+	}
+	return r.readFold(ctx, info, q)
 }
 
 // readFold returns a page that begins in the fold that info describes.
