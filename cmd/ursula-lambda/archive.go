@@ -8,9 +8,9 @@ import (
 
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/config"
-	"ursula/core/httpapi"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/edge/archive"
@@ -48,8 +48,8 @@ type lazyArchive struct {
 }
 
 var (
-	_ store.Reader     = (*lazyArchive)(nil)
-	_ httpapi.Settings = (*lazyArchive)(nil)
+	_ store.Reader        = (*lazyArchive)(nil)
+	_ configured.Settings = (*lazyArchive)(nil)
 )
 
 func (a *lazyArchive) reader(ctx context.Context) (r *archive.Reader, err error) {
@@ -91,10 +91,10 @@ func (a *lazyArchive) Read(ctx context.Context, name stream.Name, request store.
 	return r.Read(ctx, name, request)
 }
 
-// Cached implements httpapi.Settings.
+// Cached implements configured.Settings.
 func (*lazyArchive) Cached(string) (namespace.Settings, bool) { return namespace.Settings{}, false }
 
-// Find implements httpapi.Settings. Where the archive cannot tell, another server has to answer.
+// Find implements configured.Settings. Where the archive cannot tell, another server has to answer.
 func (a *lazyArchive) Find(ctx context.Context, name stream.Name) (s namespace.Settings, err error) {
 	r, err := a.reader(ctx)
 	if err == nil {

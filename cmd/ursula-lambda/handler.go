@@ -13,6 +13,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/access/guard"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 	"ursula/core/stream/message"
 	"ursula/edge/lambda"
@@ -26,7 +27,7 @@ const maxStreamed = 190 << 20
 func newHandler(c config.Config, g *guard.Guard, archive store.Reader, level func() uint64, log *slog.Logger) *lambda.Handler {
 	o := c.Responses()
 	o.Access, o.Tails, o.Level, o.Logger = access.AllowAll{}, lambda.Tails{}, level, log
-	o.Settings, _ = archive.(httpapi.Settings)
+	o.Settings, _ = archive.(configured.Settings)
 	if g != nil {
 		o.Access = g
 	}

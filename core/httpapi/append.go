@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -21,13 +22,14 @@ const (
 
 // appender serves the requests that append: single appends, batches and transactions.
 type appender struct {
-	auth    authorizer
-	writer  store.Writer
-	present store.Reader
-	bodies  *bodyPool
-	locator *locator
-	ids     identities
-	errs    errorWriter
+	auth     authorizer
+	writer   store.Writer
+	present  store.Reader
+	settings configured.Writes
+	bodies   *bodyPool
+	locator  *locator
+	ids      identities
+	errs     errorWriter
 
 	lookupWait time.Duration // timeout of the optional lookups in precheck and alignDuplicate
 }
@@ -37,13 +39,16 @@ type appender struct {
 func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 	c := stream.Command{Op: stream.OpAppend, Name: t.name}
 	b := a.bodies.newBody(t.client)
-	if err := a.prepare(&c, b, r); err != nil {
+	toDocument, err := a.prepare(&c, b, r)
+	if err != nil {
 		b.release(true)
 		a.errs.fail(w, r, err, stream.Result{Next: b.tail})
 		return
 	}
-	result, handled, err := a.appendToDocument(w, r, &c)
-	if !handled {
+	var result stream.Result
+	if toDocument {
+		result, err = a.appendToDocument(w, r, &c)
+	} else {
 		result, err = a.writer.Append(r.Context(), &c)
 	}
 	b.release(err == nil)
@@ -54,17 +59,21 @@ func (a *appender) append(w http.ResponseWriter, r *http.Request, t target) {
 }
 
 // prepare fills in the append command c from the headers and the body of r. It reads the body into b, and c.Data then
-// points into b's buffer, so b must not be released while c is in use. Unless b is from bodyPool.arrivedBody, prepare
-// may block until the client has sent the body, or until memory for the body is free.
-func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) error {
+// points into b's buffer, so b must not be released while c is in use. Except on an event loop, prepare
+// may block until the client has sent the body, or until memory for the body is free. If toDocument is true, the command
+// must go through appendToDocument.
+func (a *appender) prepare(c *stream.Command, b *body, r *http.Request) (toDocument bool, err error) {
 	if err := appendHeaders(c, r.Header); err != nil {
-		return err
+		return false, err
 	}
 	b.appends, b.appender = c, a
 	if err := b.read(r, a.bodies.maxBody); err != nil {
-		return err
+		return false, err
 	}
-	return appendBody(c, b, r)
+	if err := a.appendBody(c, b, r); err != nil || !mayBeToDocument(r, c) {
+		return false, err
+	}
+	return a.settings.HasDocuments(r.Context(), c.Name)
 }
 
 // respond writes the response to an append, given the result and the error of its command.
@@ -128,7 +137,7 @@ func appendHeaders(c *stream.Command, head http.Header) (err error) {
 
 // appendBody sets the command's data and content type. A request without a body must close the stream. Such a request
 // has no data to describe, so its Content-Type is ignored.
-func appendBody(c *stream.Command, b *body, r *http.Request) error {
+func (a *appender) appendBody(c *stream.Command, b *body, r *http.Request) error {
 	if len(b.data) == 0 {
 		if !c.Close {
 			return errEmptyBody
@@ -143,13 +152,7 @@ func appendBody(c *stream.Command, b *body, r *http.Request) error {
 		return fmt.Errorf("%w: Content-Type is missing", errHeader)
 	}
 	c.ContentType = contentType
-	if stream.IsJSON(contentType) {
-		if err := b.frameJSON(r.Context(), c.Name, false); err != nil {
-			return err
-		}
-	}
-	c.Data = b.data
-	return b.checkUpdates(r.Context(), c, c.Data)
+	return b.store(r.Context(), &a.settings, c)
 }
 
 // appendStatus returns the status of a successful append: 200 if a producer appended new data, and otherwise 204.

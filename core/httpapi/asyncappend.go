@@ -15,11 +15,16 @@ import (
 //
 // It takes the same steps as ServeHTTP. If one of them fails or would block, it declines the request, and ServeHTTP
 // then reports the error or waits.
-func (h *Handler) Async(to store.Appender) async.Handler { return &asyncAppender{handler: h, to: to} }
+func (h *Handler) Async(to store.Appender) async.Handler {
+	a := &asyncAppender{handler: h, appends: *h.appends, to: to}
+	a.appends.settings.NoWait = true
+	return a
+}
 
 // asyncAppender serves the appends of one event loop.
 type asyncAppender struct {
 	handler  *Handler
+	appends  appender // the handler's, but it does not wait for settings
 	to       store.Appender
 	prepared []*store.Append    // since the last Submit
 	posted   []async.Completion // of the awareness messages since then
@@ -79,14 +84,15 @@ func (p *asyncAppend) prepare(name stream.Name, data []byte) (prepared bool) {
 			p.release()
 		}
 	}()
-	appends := p.appender.handler.appends
+	appends := &p.appender.appends
 	grant, allowed := appends.auth.try(p.request, access.Append, string(name), p.Follows)
 	if !allowed {
 		return false
 	}
 	p.Command.Op, p.Command.Name = stream.OpAppend, name
 	p.grant, p.body = grant, appends.bodies.arrivedBody(grant.Client, data)
-	return appends.prepare(&p.Command, &p.body, p.request) == nil && !mayBeToDocument(p.request, &p.Command)
+	toDocument, err := appends.prepare(&p.Command, &p.body, p.request)
+	return err == nil && !toDocument
 }
 
 // Submit implements async.Handler.
@@ -107,7 +113,7 @@ func (p *asyncAppend) Appended(result stream.Result, err error) {
 		return
 	}
 	go func() {
-		p.appender.handler.appends.alignDuplicate(p.Context, &p.Command, &p.result)
+		p.appender.appends.alignDuplicate(p.Context, &p.Command, &p.result)
 		p.completion.Complete()
 	}()
 }
@@ -118,7 +124,7 @@ func (p *asyncAppend) Respond(w http.ResponseWriter) {
 	defer p.release()
 	defer p.grant.End()
 	p.body.release(p.err == nil)
-	p.appender.handler.appends.respond(w, p.request, &p.Command, &p.result, p.err)
+	p.appender.appends.respond(w, p.request, &p.Command, &p.result, p.err)
 }
 
 // release recycles p, except after an error, because its command may still be in progress.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -64,7 +65,7 @@ func batchCommand(head http.Header, name stream.Name) (*stream.Command, error) {
 // appendFrames appends the valid frames of a batch, and releases the body. A frame is one append's data, preceded by
 // its length.
 func (a *appender) appendFrames(w http.ResponseWriter, r *http.Request, b *body, c *stream.Command) error {
-	results, err := b.unframe(r.Context(), c)
+	results, err := b.unframe(r.Context(), &a.settings, c)
 	if err != nil {
 		b.release(true)
 		return err
@@ -118,10 +119,10 @@ func (a *frameResult) refuse(err error) {
 // unframe converts the body of a batch into the bytes to append. The body is a sequence of frames, each a length
 // followed by the data of one append. unframe replaces b.data with that data as the stream stores it, and returns a
 // result for each frame. In a batch of JSON, a frame with invalid JSON gets an error result and is left out.
-func (b *body) unframe(ctx context.Context, c *stream.Command) ([]*frameResult, error) {
+func (b *body) unframe(ctx context.Context, settings *configured.Writes, c *stream.Command) ([]*frameResult, error) {
 	frames, err := splitFrames(b.data)
 	if err == nil {
-		err = b.checkUpdates(ctx, c, frames...)
+		err = settings.CheckUpdates(ctx, c, frames...)
 	}
 	if err != nil {
 		return nil, err
@@ -142,7 +143,7 @@ func (b *body) unframe(ctx context.Context, c *stream.Command) ([]*frameResult, 
 		} else if data, err = stream.FrameJSON(data, frame, false); err != nil {
 			results[i].refuse(err)
 			continue
-		} else if data, err = b.markAppend(ctx, c.Name, data, from); err != nil {
+		} else if data, err = settings.Mark(ctx, c.Name, data, from); err != nil {
 			return nil, err
 		}
 		results[i].end = len(data)

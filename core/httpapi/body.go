@@ -12,17 +12,15 @@ import (
 	"strings"
 
 	"ursula/core/base/buffer"
-	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
 // bodyPool provides the memory and buffers for request bodies.
 type bodyPool struct {
-	memory   *memory
-	buffers  *buffer.Pool
-	settings Settings
-	present  store.Reader
-	maxBody  int64 // Options.MaxBody
+	memory  *memory
+	buffers *buffer.Pool
+	maxBody int64 // Options.MaxBody
 }
 
 // body holds the bytes of a request body, and the memory reservation that covers them.
@@ -193,18 +191,28 @@ func (b *body) markLarge(ctx context.Context) (err error) {
 	return err
 }
 
+// store makes the body the data of an append or a creation, in the form that its content type and the bucket's settings ask for.
+func (b *body) store(ctx context.Context, settings *configured.Writes, c *stream.Command) (err error) {
+	if stream.IsJSON(c.ContentType) {
+		if err = b.frameJSON(ctx, c.Op == stream.OpCreate); err == nil {
+			b.data, err = settings.Mark(ctx, c.Name, b.data, 0)
+		}
+	} else {
+		err = settings.CheckUpdates(ctx, c, b.data)
+	}
+	c.Data = b.data
+	return err
+}
+
 // frameJSON validates the body as JSON, and replaces it with the form in which a stream stores it: each message
 // followed by a comma and a newline.
-func (b *body) frameJSON(ctx context.Context, name stream.Name, allowEmpty bool) error {
+func (b *body) frameJSON(ctx context.Context, allowEmpty bool) error {
 	if size := int64(len(b.data)); size > freeBody {
 		if err := b.mem.growTo(ctx, b.mem.all+size); err != nil {
 			return err
 		}
 	}
 	framed, err := stream.FrameJSON(b.pool.buffers.Get(len(b.data)+64), b.data, allowEmpty)
-	if err == nil {
-		framed, err = b.markAppend(ctx, name, framed, 0)
-	}
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstra
 		if err = h.tryBootstrap(r, t.name, b); err != nil {
 			b.release()
 		}
-		return errors.Is(err, errNoSnapshot) || errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset)
+		return errors.Is(err, store.ErrSnapshotNotFound) || errors.Is(err, stream.ErrTrimmed) || errors.Is(err, stream.ErrForeignOffset)
 	})
 	if failed != nil || err != nil {
 		return nil, cmp.Or(r.Context().Err(), failed, err)
@@ -93,7 +93,7 @@ func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bo
 	}
 	if b.info.Snapshot != nil {
 		from = b.info.At(b.info.Snapshot.At)
-		if b.snapshot, err = snapshotPage(r.Context(), h.present, &b.info); err != nil {
+		if b.snapshot, err = store.ReadSnapshot(r.Context(), h.present, &b.info); err != nil {
 			return err
 		}
 	}
@@ -118,7 +118,7 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 	if b.snapshot != nil {
 		switch err := b.snapshot.Advance(ctx); {
 		case errors.Is(err, stream.ErrNotFound):
-			return errNoSnapshot
+			return store.ErrSnapshotNotFound
 		case err != nil && err != io.EOF:
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -19,6 +20,7 @@ type creator struct {
 	auth      authorizer
 	writer    store.Writer
 	present   store.Reader
+	settings  configured.Writes
 	bodies    *bodyPool
 	ids       identities
 	public    publicURL
@@ -120,13 +122,7 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 		}
 		c.ContentType = source.ContentType
 	}
-	if stream.IsJSON(c.ContentType) {
-		if err := b.frameJSON(r.Context(), c.Name, true); err != nil {
-			return err
-		}
-	}
-	c.Data = b.data
-	return b.checkUpdates(r.Context(), c, c.Data)
+	return forkSourceError(b.store(r.Context(), &h.settings, c))
 }
 
 // nameTaken reports whether the name belongs to a stream, or to a fork whose creation has not finished.

@@ -11,6 +11,7 @@ import (
 	"ursula/core/feed"
 	"ursula/core/httpapi/problem"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -73,7 +74,7 @@ var errorTable = problem.Access(
 	problem.On(stream.ErrSnapshotMatch, http.StatusConflict, "snapshot-mismatch"),
 	problem.On(stream.ErrSnapshotAhead, http.StatusConflict, "snapshot-ahead"),
 	problem.On(stream.ErrSnapshotOld, http.StatusConflict, "snapshot-outdated"),
-	problem.On(errNoSnapshot, http.StatusNotFound, "snapshot-not-found"),
+	problem.On(store.ErrSnapshotNotFound, http.StatusNotFound, "snapshot-not-found"),
 	problem.On(errSnapshotDigest, http.StatusBadRequest, "snapshot-damaged"),
 	problem.On(errNeededSnapshot, http.StatusConflict, "snapshot-needed"),
 	problem.On(stream.ErrName, http.StatusBadRequest, "invalid-path"),
@@ -94,7 +95,7 @@ var errorTable = problem.Access(
 	problem.On(awareness.ErrUnknown, http.StatusNotFound, "channel-not-found"),
 	problem.On(awareness.ErrLimit, http.StatusTooManyRequests, "too-much-awareness"),
 	problem.On(errFrames, http.StatusBadRequest, "invalid-frames"),
-	problem.On(errUnframed, http.StatusBadRequest, "invalid-update"),
+	problem.On(configured.ErrUnframed, http.StatusBadRequest, "invalid-update"),
 	problem.On(errTooManyFrames, http.StatusRequestEntityTooLarge, "too-many-frames"),
 	problem.On(store.ErrTooLarge, http.StatusRequestEntityTooLarge, "body-too-large"),
 	problem.On(errBodyTooLong, http.StatusRequestEntityTooLarge, "body-too-large"),
@@ -118,7 +119,7 @@ var errorTable = problem.Access(
 // errorWriter responds with errors, and logs those that are the server's fault.
 type errorWriter struct {
 	log      *slog.Logger
-	settings Settings
+	settings configured.Settings
 }
 
 // fail sends the error response for err. Some errors need headers that describe the stream, such as the tail of a

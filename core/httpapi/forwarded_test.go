@@ -13,6 +13,7 @@ import (
 	"ursula/core/replication/forward"
 	"ursula/core/replication/forward/forwardtest"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -23,7 +24,7 @@ func own() []error {
 	return []error{
 		errNoRoute, errMethod, errLongName, errBucketName, namespace.ErrExists, namespace.ErrTooMany, namespace.ErrInUse, namespace.ErrSettings, errParameter, errHeader, errEmptyBody, errBodyTooLong, errBodyBroken,
 		errBodySlow, errCoding, errGzip, errOrigin, errDraining, errConnections, feed.ErrTooManyWaiters,
-		errAttributes, errFollowList, errTransaction, errTrimmed, errBeyondRecord, errFrames, errUnframed, errTooManyFrames, errNoSnapshot, errNeededSnapshot, errSnapshotDigest,
+		errAttributes, errFollowList, errTransaction, errTrimmed, errBeyondRecord, errFrames, configured.ErrUnframed, errTooManyFrames, store.ErrSnapshotNotFound, errNeededSnapshot, errSnapshotDigest,
 		errEmptyMessage, awareness.ErrName, awareness.ErrUnknown, awareness.ErrLimit,
 		access.ErrDenied, access.ErrUnauthenticated, access.ErrThrottled, access.ErrUnverifiable, stream.ErrForkSize, store.ErrNoSeqRange,
 		store.ErrTooLarge,

@@ -11,6 +11,7 @@ import (
 	"ursula/core/base/quota"
 	"ursula/core/httpapi/access"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -48,7 +49,8 @@ type Handler struct {
 // New returns a handler. Call Drain before the program exits, so that open requests finish and live reads end cleanly.
 func New(opts Options) *Handler {
 	o := opts.withDefaults()
-	o.Reader, o.Present = configuredReader{o.Reader, o.Settings, o.Present}, configuredReader{o.Present, o.Settings, nil}
+	o.Reader = configured.Reader{Reader: o.Reader, Settings: o.Settings, Snapshots: o.Present}
+	o.Present = configured.Reader{Reader: o.Present, Settings: o.Settings}
 	var (
 		tracker   = newRequestTracker(o.Tails)
 		auth      = authorizer{o.Access}
@@ -60,7 +62,8 @@ func New(opts Options) *Handler {
 		buffers   = new(buffer.Pool)
 		responses = newMemory("answers", o.Answers, o.BodyWait, responseStall)
 		requests  = newMemory("request bodies", o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
-		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody, settings: o.Settings, present: o.Present}
+		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody}
+		settings  = configured.Writes{Settings: o.Settings, Writer: o.Writer, Present: o.Present}
 		pages     = &pageWriter{responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
 		locator   = &locator{present: o.Present, records: o.Records}
 		advisor   = &resumeAdvisor{present: o.Present, public: public}
@@ -86,8 +89,12 @@ func New(opts Options) *Handler {
 	}
 	h.appends = &appender{
 		auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, locator: locator, ids: ids, errs: errs, lookupWait: o.BodyWait,
+		settings: settings,
 	}
-	h.creates = &creator{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, ids: ids, public: public, errs: errs, misplaced: newMisplacedWarner(o.Logger)}
+	h.creates = &creator{
+		auth: auth, writer: o.Writer, present: o.Present, settings: settings, bodies: bodies, ids: ids, public: public, errs: errs,
+		misplaced: newMisplacedWarner(o.Logger),
+	}
 	h.deletes = &deleter{writer: o.Writer, errs: errs}
 	h.buckets = &bucketHandler{auth: auth, buckets: o.Buckets, writer: o.Writer, bodies: bodies, public: public}
 	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, responses: responses, ids: ids}

@@ -68,21 +68,6 @@ func served(page *store.Page, stored []byte) []byte {
 	return page.WithOffsets(make([]byte, 0, len(stored)+len(stored)/2), stored, page.From)
 }
 
-// markAppend is stream.MarkAppend if readers of the stream's bucket get offsets.
-func (b *body) markAppend(ctx context.Context, name stream.Name, data []byte, from int) (_ []byte, err error) {
-	settings, cached := b.pool.settings.Cached(name.Bucket())
-	if !cached && stream.NeedsMarks(data[from:]) {
-		if b.mem.noWait {
-			return data, errWouldBlock
-		}
-		settings, err = b.pool.settings.Find(ctx, name)
-	}
-	if settings.MessageOffsets {
-		data = stream.MarkAppend(data, from)
-	}
-	return data, err
-}
-
 // growth returns the most bytes that a reader gets for one stored byte.
 func growth(offsets bool) uint64 {
 	if offsets {

@@ -13,6 +13,7 @@ import (
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
 	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -37,7 +38,7 @@ type Options struct {
 	Awareness *awareness.Hub // default: channels that only this handler has
 	Control   http.Handler   // serves the subscription API, below the path segment __ds; default: 404
 
-	Settings Settings // default: no bucket has any
+	Settings configured.Settings // default: no bucket has any
 
 	// IsTail lets a long-poll skip a read that would probably find nothing. A long-poll normally reads the stream, and
 	// waits if there is no data. If IsTail returns true, it waits first and reads afterwards. All long-polls that one
@@ -129,7 +130,7 @@ func (o Options) withDefaults() Options {
 		o.Present = o.Reader
 	}
 	if o.Settings == nil {
-		o.Settings = noSettings{}
+		o.Settings = configured.NoSettings{}
 	}
 	if o.Awareness == nil {
 		o.Awareness = awareness.New(awareness.Options{Feed: o.Changes, Head: func(ctx context.Context, name stream.Name) (stream.Info, error) {

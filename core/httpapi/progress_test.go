@@ -15,7 +15,7 @@ import (
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/httpapi/pace"
 	"ursula/core/httpapi/writev"
-	"ursula/core/store/folded"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -74,7 +74,7 @@ const largeUnit = 1 << 20
 func serveLargeUnits(t *testing.T, version int) (*Handler, *http.Client) {
 	st, settings := httpapitest.New(), new(sameSettings)
 	settings.Store(&namespace.Settings{MessageOffsets: true, Yjs: true})
-	h := newHandler(st, func(o *Options) { o.Reader, o.Settings, o.Uncompressed = folded.NewReader(st), settings, true })
+	h := newHandler(st, func(o *Options) { o.Reader, o.Settings, o.Uncompressed = configured.NewFolds(st), settings, true })
 	apply := func(c stream.Command) stream.Result {
 		do := st.Change
 		if c.Op == stream.OpCreate {

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"cmp"
-	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -21,7 +20,6 @@ const (
 )
 
 var (
-	errNoSnapshot     = errors.New("stream has no snapshot at this offset")
 	errSnapshotDigest = errors.New("the snapshot does not have the digest that came with it")
 	errNeededSnapshot = errors.New("the newest snapshot cannot be deleted: publish another one")
 )
@@ -111,7 +109,7 @@ func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t
 	if err != nil {
 		return err
 	}
-	page, err := snapshotPage(r.Context(), h.present, &info)
+	page, err := store.ReadSnapshot(r.Context(), h.present, &info)
 	if err != nil {
 		return err
 	}
@@ -132,11 +130,11 @@ func (h *snapshotHandler) readSnapshot(w http.ResponseWriter, r *http.Request, t
 }
 
 // snapshotAt returns the stream's state if it has a snapshot at the offset in the URL. For any other offset, including
-// one of a deleted stream of the same name, it returns errNoSnapshot.
+// one of a deleted stream of the same name, it returns store.ErrSnapshotNotFound.
 func (h *snapshotHandler) snapshotAt(r *http.Request, t target) (info stream.Info, err error) {
 	info, at, err := h.locator.position(r, t)
 	if errors.Is(err, stream.ErrForeignOffset) || err == nil && (info.Snapshot == nil || info.Snapshot.At != at) {
-		err = errNoSnapshot
+		err = store.ErrSnapshotNotFound
 	}
 	return info, err
 }
@@ -147,7 +145,7 @@ func (h *snapshotHandler) redirect(w http.ResponseWriter, r *http.Request, t tar
 	case err != nil:
 		return err
 	case info.Snapshot == nil:
-		return errNoSnapshot
+		return store.ErrSnapshotNotFound
 	}
 	head := w.Header()
 	head["Cache-Control"] = noStore
@@ -173,21 +171,4 @@ func setSnapshot(head http.Header, info *stream.Info) {
 		head[hSnapshotOffset] = []string{info.At(info.Snapshot.At).String()}
 		head[hSnapshotDigest] = []string{info.Snapshot.Digest}
 	}
-}
-
-// snapshotPage returns the whole content of a stream's snapshot, or errNoSnapshot if a newer snapshot has replaced the
-// one in info.
-func snapshotPage(ctx context.Context, present store.Reader, info *stream.Info) (*store.Page, error) {
-	page, err := present.Read(ctx, info.Name.Snapshot(), store.ReadRequest{Max: stream.MaxOffset})
-	switch {
-	case errors.Is(err, stream.ErrNotFound):
-		return nil, errNoSnapshot
-	case err != nil:
-		return nil, err
-	case page.Info.ID != info.Snapshot.ID:
-		page.Release()
-		return nil, errNoSnapshot
-	}
-	page.Info.ContentType = info.Snapshot.ContentType
-	return page, nil
 }

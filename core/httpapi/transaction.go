@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ursula/core/httpapi/access"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -91,7 +92,7 @@ func (a *appender) transactionBody(c *stream.Command, b *body, r *http.Request, 
 			err = a.auth.allowed(r, access.Append, c.Appends[i].Name)
 		}
 		if err == nil {
-			c.Data, err = operations[i].store(r.Context(), b, &c.Appends[i], c.Data)
+			c.Data, err = operations[i].store(r.Context(), &a.settings, &c.Appends[i], c.Data)
 		}
 		if err != nil {
 			return fmt.Errorf("operation %d: %w", i, err)
@@ -224,13 +225,13 @@ func (o *transactionAppend) check() error {
 }
 
 // store appends the payload of c to dst, converted to the form in which the stream stores it.
-func (o *transactionAppend) store(ctx context.Context, b *body, c *stream.Command, dst []byte) ([]byte, error) {
+func (o *transactionAppend) store(ctx context.Context, settings *configured.Writes, c *stream.Command, dst []byte) ([]byte, error) {
 	if !stream.IsJSON(o.ContentType) {
-		return append(dst, o.Payload...), b.checkUpdates(ctx, c, o.Payload)
+		return append(dst, o.Payload...), settings.CheckUpdates(ctx, c, o.Payload)
 	}
 	framed, err := stream.FrameJSON(dst, o.Payload, false)
 	if err != nil {
 		return framed, err
 	}
-	return b.markAppend(ctx, c.Name, framed, len(dst))
+	return settings.Mark(ctx, c.Name, framed, len(dst))
 }

@@ -8,6 +8,8 @@ import (
 	"ursula/core/awareness"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/problem"
+	"ursula/core/store"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 )
 
@@ -22,7 +24,7 @@ func (e yjsError) Unwrap() error { return e.error }
 //
 // It looks up the settings of an unknown bucket only for what a read or deletion has not found. Errors of appends are written by
 // event loops, which must not block.
-func markDocumentError(settings Settings, r *http.Request, err error) error {
+func markDocumentError(settings configured.Settings, r *http.Request, err error) error {
 	t, invalid := parseTarget(r.URL)
 	if _, hidden := errors.AsType[hiddenError](err); hidden || invalid != nil || t.name == "" || t.part != "" {
 		return err
@@ -31,7 +33,7 @@ func markDocumentError(settings Settings, r *http.Request, err error) error {
 		return yjsError{err}
 	}
 	found, _ := settings.Cached(t.bucket)
-	if r.Method != http.MethodPost && (errors.Is(err, stream.ErrNotFound) || errors.Is(err, errNoSnapshot) || isTrimmed(err)) {
+	if r.Method != http.MethodPost && (errors.Is(err, stream.ErrNotFound) || errors.Is(err, store.ErrSnapshotNotFound) || isTrimmed(err)) {
 		if current, failed := settings.Find(r.Context(), t.name); failed == nil {
 			found = current
 		}
@@ -60,7 +62,7 @@ func yjsCode(status int, err error) string {
 	switch {
 	case errors.Is(err, awareness.ErrUnknown):
 		return "STREAM_NOT_FOUND"
-	case errors.Is(err, errNoSnapshot):
+	case errors.Is(err, store.ErrSnapshotNotFound):
 		return "SNAPSHOT_NOT_FOUND"
 	case status == http.StatusNotFound || errors.Is(err, stream.ErrGone):
 		return "DOCUMENT_NOT_FOUND"

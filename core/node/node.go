@@ -30,7 +30,7 @@ import (
 	"ursula/core/routing"
 	"ursula/core/storage/datadir"
 	"ursula/core/store"
-	"ursula/core/store/folded"
+	"ursula/core/store/configured"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )
@@ -232,7 +232,7 @@ func (n *Node) wireStreams() {
 	}
 	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
 	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter}
-	n.Reader, n.Seeker, n.Writer = folded.NewReader(n.reader), n.reader, n.writer
+	n.Reader, n.Seeker, n.Writer = configured.NewFolds(n.reader), n.reader, n.writer
 }
 
 func (n *Node) wireBuckets(nodeID string) {

@@ -25,6 +25,8 @@ var (
 	// ErrFoldLost means that a read has failed on a fold that the stream's history can replace. Repeated, it gets the history. The
 	// error wraps ErrUnavailable.
 	ErrFoldLost = fmt.Errorf("%w: the stream's fold is damaged; repeat the request to get its history", ErrUnavailable)
+	// ErrSnapshotNotFound means that a stream has no snapshot at an offset, or has replaced it.
+	ErrSnapshotNotFound = errors.New("stream has no snapshot at this offset")
 	// ErrElsewhere means that another server can answer. It wraps ErrUnavailable.
 	ErrElsewhere = fmt.Errorf("%w here: another server has to answer", ErrUnavailable)
 )
@@ -86,3 +88,20 @@ func (r *ReadRequest) StartMayMove(old *stream.Info) bool {
 
 // ErrTooLarge refuses a write that some replica of its stream has too little memory for. A retry would fail too.
 var ErrTooLarge = errors.New("the write is too large for the cluster")
+
+// ReadSnapshot returns the whole content of a stream's snapshot, or ErrSnapshotNotFound if a newer snapshot has replaced the
+// one in info.
+func ReadSnapshot(ctx context.Context, r Reader, info *stream.Info) (*Page, error) {
+	page, err := r.Read(ctx, info.Name.Snapshot(), ReadRequest{Max: stream.MaxOffset})
+	switch {
+	case errors.Is(err, stream.ErrNotFound):
+		return nil, ErrSnapshotNotFound
+	case err != nil:
+		return nil, err
+	case page.Info.ID != info.Snapshot.ID:
+		page.Release()
+		return nil, ErrSnapshotNotFound
+	}
+	page.Info.ContentType = info.Snapshot.ContentType
+	return page, nil
+}

@@ -20,7 +20,7 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/store"
-	"ursula/core/store/folded"
+	"ursula/core/store/configured"
 	"ursula/core/store/page"
 	"ursula/core/stream"
 )
@@ -43,7 +43,7 @@ type Reader struct {
 	entries    *manifest.Reader
 	objects    *cold.Reader
 	store      manifest.Identity
-	folds      folded.Reader
+	folds      configured.Folds
 }
 
 var _ store.Reader = (*Reader)(nil)
@@ -62,7 +62,7 @@ func Open(ctx context.Context, o Options) (*Reader, error) {
 		options: o, heartbeats: newHeartbeats(o.Roots, id.Store, cmp.Or(o.HeartbeatEvery, manifest.HeartbeatEvery)), objects: cold.NewReader(o.Objects, 0),
 		entries: manifest.NewReader(o.Roots, o.Objects, id), store: id,
 	}
-	r.folds = folded.NewReader(written{r})
+	r.folds = configured.NewFolds(written{r})
 	return r, nil
 }
 

@@ -12,7 +12,7 @@ import (
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/httpapitest"
-	"ursula/core/store/folded"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
@@ -29,7 +29,7 @@ func (s sameSettings) Find(context.Context, stream.Name) (namespace.Settings, er
 func newConfigured(t *testing.T, settings sameSettings) *trimming {
 	store := httpapitest.New()
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: store, Reader: folded.NewReader(store), Tails: store, Records: store, Buckets: store.Buckets(),
+		Access: access.AllowAll{}, Writer: store, Reader: configured.NewFolds(store), Tails: store, Records: store, Buckets: store.Buckets(),
 		Settings: settings,
 	}))
 	t.Cleanup(server.Close)

@@ -10,7 +10,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/cold"
 	"ursula/core/node/replica"
-	"ursula/core/store/folded"
+	"ursula/core/store/configured"
 	"ursula/core/store/namespace"
 	"ursula/core/store/page"
 	"ursula/core/stream"
@@ -161,7 +161,7 @@ func (w foldWriter) verify(ctx context.Context, info *stream.Info) error {
 // explain wraps an error of reading a stream's fold in errRowsLost if the fold is lost.
 func (w foldWriter) explain(ctx context.Context, info *stream.Info, err error) error {
 	if errors.Is(err, stream.ErrNotFound) {
-		err = folded.CheckMissing(ctx, w.o.Streams, info, err)
+		err = configured.CheckMissingFold(ctx, w.o.Streams, info, err)
 	}
 	if cold.IsLost(err) {
 		return fmt.Errorf("%w: %w", errRowsLost, err)

@@ -1,0 +1,168 @@
+package configured
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ursula/core/base/lru"
+	"ursula/core/cold"
+	"ursula/core/objstore"
+	"ursula/core/store"
+	"ursula/core/stream"
+)
+
+// Folds adds folds to a store.Reader of the bytes that were appended. A read from the start, or from an offset of the current
+// fold, returns a page that begins in the fold and continues after it. Other reads are unchanged.
+//
+// A fold is never longer than the messages that it replaces, so it takes the last positions before the rest of the stream, with
+// the incarnation of its own internal stream. A page therefore is a range of positions as always, and an offset inside a fold is
+// foreign to any other fold.
+//
+// A page has all the rest of the fold, however large, unless the request is Limited: the fold may be replaced before the next
+// read.
+//
+// The fold of an untrimmed stream is only a cache. Once a read has found it lost, new readers get the history.
+type Folds struct {
+	store.Reader
+	lost *lru.Cache[uint64, loss] // by the fold's incarnation
+}
+
+// loss is when a read found a fold missing or damaged.
+type loss struct{ at time.Time }
+
+// Memory implements lru.Sized.
+func (loss) Memory() int { return 1 }
+
+const (
+	maxLost = 4096
+	// lostFor is how long a lost fold is passed over. Its object may be put back, and the history may be damaged too.
+	lostFor = 10 * time.Minute
+)
+
+// NewFolds returns a reader of the streams of written.
+func NewFolds(written store.Reader) Folds { return Folds{written, lru.New[uint64, loss](maxLost)} }
+
+// passesOver reports whether readers get a stream's history although it has a fold.
+func (r Folds) passesOver(info *stream.Info) bool {
+	found, lost := r.lost.Get(info.Fold.ID)
+	return lost && time.Since(found.at) < lostFor && !info.NeedsFold()
+}
+
+// explain turns an error of reading a fold into store.ErrFoldLost if the fold is lost and the history replaces it.
+func (r Folds) explain(info *stream.Info, err error) error {
+	if !cold.IsLost(err) || info.NeedsFold() {
+		return err
+	}
+	r.lost.Remove(info.Fold.ID)
+	r.lost.Add(info.Fold.ID, loss{time.Now()})
+	return store.ErrFoldLost
+}
+
+var errReplaced = fmt.Errorf("%w: the stream was compacted during the read", store.ErrUnavailable)
+
+// Read implements store.Reader.
+func (r Folds) Read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	page, err := r.read(ctx, name, q)
+	if err == store.ErrFoldLost { // the fold is passed over now
+		page, err = r.read(ctx, name, q)
+	}
+	if err != errReplaced {
+		return page, err
+	}
+	failed := store.Restart(ctx, r.Reader, name, func(*stream.Info) bool {
+		page, err = r.read(ctx, name, q)
+		return err == errReplaced || err == store.ErrFoldLost
+	})
+	return page, cmp.Or(failed, err)
+}
+
+func (r Folds) read(ctx context.Context, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	page, err := r.Reader.Read(ctx, name, q)
+	switch {
+	case err == nil && q.Earliest && page.Info.Fold.HasContent():
+		if r.passesOver(&page.Info) {
+			page.Info.Fold = nil
+			return page, nil
+		}
+		page.Release()
+		return r.readFold(ctx, page.Info, q)
+	case err == nil, !errors.Is(err, stream.ErrTrimmed) && !errors.Is(err, stream.ErrForeignOffset):
+		return page, err
+	}
+	info, failed := r.Head(ctx, name)
+	if errors.Is(failed, store.ErrUnavailable) {
+		return nil, failed
+	}
+	if failed != nil || !info.InFold(q.From) && !(q.Earliest && info.Fold.HasContent()) || r.passesOver(&info) {
+		return nil, err
+	}
+	return r.readFold(ctx, info, q)
+}
+
+// readFold returns a page that begins in the fold that info describes.
+func (r Folds) readFold(ctx context.Context, info stream.Info, q store.ReadRequest) (*store.Page, error) {
+	f := info.Fold
+	from := max(q.From.Position, f.Start())
+	part := store.ReadRequest{From: stream.Offset{Position: from - f.Start(), Incarnation: f.ID}, Max: q.Max, Limited: q.Limited}
+	if !q.Limited {
+		part.Max = stream.MaxOffset
+	}
+	rows, err := r.part(ctx, info.Name.Fold(), f.ID, part)
+	if err == errReplaced {
+		err = CheckMissingFold(ctx, r, &info, err)
+	}
+	if err != nil {
+		return nil, r.explain(&info, err)
+	}
+	var rest *store.Page
+	next := f.Start() + rows.Next
+	if continues(&info, rows) {
+		room := q.Max - min(q.Max, next-from)
+		q.From, q.Earliest, q.Max, q.Since = info.At(f.At), false, max(room, 1), time.Time{}
+		if rest, err = r.part(ctx, info.Name, info.ID, q); err != nil {
+			rows.Release()
+			return nil, err
+		}
+		if info = rest.Info; rows.AtTail && rest.Next-rest.From <= room {
+			next = rest.Next
+		}
+	}
+	info.Fold, info.Folded = f, true
+	return store.Join(info, rows, f.Start(), rest, next, func(err error) error { return r.explain(&info, err) }), nil
+}
+
+// CheckMissingFold explains why the content of a stream's fold was not found. If the stream still has that fold, a restore has lost
+// the content, and the result wraps objstore.ErrNotFound. Otherwise it is err.
+func CheckMissingFold(ctx context.Context, r store.Reader, info *stream.Info, err error) error {
+	if now, failed := r.Head(ctx, info.Name); failed == nil && now.Fold.HasContent() && now.Fold.ID == info.Fold.ID {
+		return fmt.Errorf("the fold of %s: %w", info.Name, objstore.ErrNotFound)
+	}
+	return err
+}
+
+// continues reports whether the stream itself must be read after a page of its fold. Such a read also finds the present tail,
+// and renews a TTL. An old description comes from the object store, which cannot read at the tail of an open stream.
+func continues(info *stream.Info, rows *store.Page) bool {
+	if info.Age > 0 && info.Fold.At == info.Tail {
+		return false
+	}
+	return rows.AtTail || info.Expiry.TTL >= 0
+}
+
+// part reads from one incarnation. It returns errReplaced if that no longer has the bytes.
+func (r Folds) part(ctx context.Context, name stream.Name, id uint64, q store.ReadRequest) (*store.Page, error) {
+	page, err := r.Reader.Read(ctx, name, q)
+	for _, gone := range []error{stream.ErrNotFound, stream.ErrTrimmed, stream.ErrForeignOffset} {
+		if errors.Is(err, gone) {
+			return nil, errReplaced
+		}
+	}
+	if err == nil && page.Info.ID != id {
+		page.Release()
+		return nil, errReplaced
+	}
+	return page, err
+}
