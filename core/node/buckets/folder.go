@@ -161,6 +161,11 @@ type trimRequest struct {
 	trim     func(ctx context.Context, g *replica.Group, info *stream.Info, before uint64) error
 }
 
+// needsNoFold reports whether a stream has no fold, and is to get none before the trim.
+func (t *trimRequest) needsNoFold(info *stream.Info) bool {
+	return info.Fold == nil && (!bool(t.settings.CompactState) || !info.Foldable())
+}
+
 // upTo trims a stream as far as its fold allows.
 func (t *trimRequest) upTo(ctx context.Context, g *replica.Group, info *stream.Info) error {
 	before := t.before
@@ -179,7 +184,7 @@ var errRowsLost = errors.New("the fold is lost, and has the only copy of trimmed
 // for that.
 func (f *Folder) trim(ctx context.Context, g *replica.Group, info *stream.Info, t *trimRequest) error {
 	switch {
-	case info.Fold == nil && (!bool(t.settings.CompactState) || !info.Foldable()):
+	case t.needsNoFold(info):
 	case !info.NeedsFold():
 		f.enqueue(foldJob{info.Name, t})
 		return nil
@@ -263,7 +268,7 @@ func (f *Folder) prepareTrim(ctx context.Context, g *replica.Group, info *stream
 	switch {
 	case unwanted(info, t.settings):
 		state, err = false, f.propose(ctx, g, info, nil, nil)
-	case info.Fold == nil && (!bool(t.settings.CompactState) || !info.Foldable()):
+	case t.needsNoFold(info):
 		state = false
 	case info.Fold == nil:
 		state, err = f.hasChange(ctx, info, t.before)
