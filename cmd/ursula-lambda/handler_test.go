@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ursula/cmd/ursula/config"
+	"ursula/core/base/feature"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -190,7 +191,7 @@ func TestTheIdentityIsShownAfterTheUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for level, want := range map[uint64]string{0: "", stream.IdentityLevel: r.Info.Identity()} {
+	for level, want := range map[uint64]string{0: "", feature.Identity: r.Info.Identity()} {
 		h := newHandler(config.Default(), nil, streams, func() uint64 { return level }, slog.New(slog.DiscardHandler))
 		w := httptest.NewRecorder()
 		h.Balancer.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "HEAD", "/v1/stream/s", nil))

@@ -14,6 +14,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/feature"
 	"ursula/core/base/rpc"
 	"ursula/core/feed"
 )
@@ -35,8 +36,6 @@ const (
 	changesPause  = 100 * time.Millisecond // between two calls of Changes
 	noticeEvery   = 250 * time.Millisecond
 	noticeBatch   = 128 // deletions in a notice
-
-	syncFeatureVersion = 2 // all nodes that support it have rpc.Sync
 )
 
 type listenRequest struct {
@@ -179,7 +178,7 @@ func (s *FeedServer) sendChanges(ctx context.Context, node string, queue *feed.Q
 // Each poll visits every group, so it returns once the cluster can have no such node.
 func (s *FeedServer) sendResyncs(ctx context.Context) {
 	for led, dropped := map[uint32]bool{}, uint64(0); backoff.Sleep(ctx, noticeEvery) == nil; {
-		if s.FeatureVersion() >= syncFeatureVersion {
+		if s.FeatureVersion() >= feature.Index {
 			return
 		}
 		if now := s.Bus.Dropped(); now != dropped {

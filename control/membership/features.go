@@ -1,10 +1,14 @@
 package membership
 
-import "slices"
+import (
+	"slices"
+
+	"ursula/core/base/feature"
+)
 
 // lastInferred is the highest feature version that releases up to 0.3 infer from the members' traits. Traits outlive a
 // rollback of the binary, so later versions are decided instead (List.Decided).
-const lastInferred = 2
+const lastInferred = feature.Index
 
 // FeatureVersion returns the feature version that the cluster has reached. It never decreases, and nodes that do not
 // support it cannot join. It does not allocate.
@@ -26,7 +30,7 @@ func (r List) lowestClaim() (lowest uint64) {
 // Claim returns a node's traits as the member list records them: without a feature version above the cluster's. Members
 // and edges of release 0.3 would start to use that version, although the node could still be rolled back.
 func (r List) Claim(t Traits) Traits {
-	if t.Level = min(t.Level, r.FeatureVersion()); t.Level < 2 {
+	if t.Level = min(t.Level, r.FeatureVersion()); t.Level < feature.Index {
 		t.Level = 0
 	}
 	return t

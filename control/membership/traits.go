@@ -1,6 +1,10 @@
 package membership
 
-import "slices"
+import (
+	"slices"
+
+	"ursula/core/base/feature"
+)
 
 // Traits are what a node says of itself that decides which groups it can have.
 type Traits struct {
@@ -11,7 +15,7 @@ type Traits struct {
 	Replicas int `json:"replicas,omitempty"`
 	// Splits says that the node's version knows groups that were split.
 	Splits bool `json:"splits,omitempty"`
-	// Extensions says that the node's version knows groups of level 1 (stream.Level).
+	// Extensions says that the node's version knows groups at feature.Extensions.
 	Extensions bool `json:"extensions,omitempty"`
 	// Settings says that the node's version knows settings of buckets, and what streams remember for them.
 	Settings bool `json:"settings,omitempty"`
@@ -22,12 +26,12 @@ type Traits struct {
 	Budget Budget `json:"budget,omitzero"`
 }
 
-// level returns the highest stream.Level that a node knows.
+// level returns the highest feature version that a node knows.
 func (t Traits) level() uint64 {
 	if t.Extensions {
-		return max(t.Level, 1)
+		return max(t.Level, feature.Extensions)
 	}
-	return 0
+	return feature.Initial
 }
 
 // MaxEverywhere is the number of members that a cluster may have if every member has every group.

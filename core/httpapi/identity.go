@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 )
 
@@ -29,7 +30,7 @@ type identities struct {
 // identities. A client could otherwise send the identity back in Stream-Identity-Match, which those members cannot
 // check.
 func (ids identities) of(info *stream.Info) string {
-	if ids.level() < stream.IdentityLevel {
+	if ids.level() < feature.Identity {
 		return ""
 	}
 	return info.Identity()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/httpapi/httpapitest"
 	"ursula/core/stream"
 )
@@ -127,7 +128,7 @@ func TestWritesMatchTheIdentity(t *testing.T) {
 }
 
 func TestNoIdentityIsShownBeforeTheUpgrade(t *testing.T) {
-	do := frozen(t, func(o *Options) { o.Level = func() uint64 { return stream.IdentityLevel - 1 } })
+	do := frozen(t, func(o *Options) { o.Level = func() uint64 { return feature.Identity - 1 } })
 	for _, w := range []*httptest.ResponseRecorder{
 		do(201, http.MethodPut, Root+"s", ""), do(200, http.MethodHead, Root+"s", ""),
 		do(200, http.MethodGet, Root+"__ds/bootstrap/s", ""), do(200, http.MethodGet, Root+"__ds/streams", ""),

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/awareness"
+	"ursula/core/base/feature"
 	"ursula/core/feed"
 	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
@@ -147,7 +148,7 @@ func (o Options) withDefaults() Options {
 		o.Random = rand.IntN
 	}
 	if o.Level == nil {
-		o.Level = func() uint64 { return stream.Level }
+		o.Level = func() uint64 { return feature.Newest }
 	}
 	if o.Short == nil {
 		o.Short = func() bool { return false }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"ursula/core/base/feature"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -44,14 +45,14 @@ const afterUpgrade = "once all nodes of the cluster run a release with feature v
 
 var (
 	errDeepTooEarly = fmt.Errorf("%w: paths of more than two segments in a bucket work "+afterUpgrade,
-		store.ErrUnavailable, stream.ApplicationsLevel)
+		store.ErrUnavailable, feature.Applications)
 	errControlTooEarly = fmt.Errorf("%w: subscriptions outside "+Root+" work "+afterUpgrade,
-		store.ErrUnavailable, stream.ApplicationsLevel)
+		store.ErrUnavailable, feature.Applications)
 )
 
 // checkDepth refuses the name of a stream that some members of the cluster would look for in another group.
 func checkDepth(name stream.Name, level func() uint64) error {
-	if name.IsDeep() && level() < stream.ApplicationsLevel {
+	if name.IsDeep() && level() < feature.Applications {
 		return errDeepTooEarly
 	}
 	return nil
@@ -69,7 +70,7 @@ func (h *Handler) checkLevel(t target) error {
 	switch {
 	case h.elsewhere != nil: // its feature version may be unknown, and a stream that it cannot find is read elsewhere
 		return nil
-	case t.part == reserved && t.root != Root && h.level() < stream.ApplicationsLevel:
+	case t.part == reserved && t.root != Root && h.level() < feature.Applications:
 		return errControlTooEarly
 	}
 	return checkDepth(t.name, h.level)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 )
 
@@ -123,7 +124,7 @@ func TestATransactionAtARootReachesNamesThatAShortURLCannot(t *testing.T) {
 
 func TestDeepPathsAndSubscriptionsWaitForAllMembers(t *testing.T) {
 	var level atomic.Uint64
-	level.Store(stream.ApplicationsLevel - 1)
+	level.Store(feature.Applications - 1)
 	s := serve(t, func(o *Options) {
 		o.Level = level.Load
 		o.Control = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
@@ -144,11 +145,11 @@ func TestDeepPathsAndSubscriptionsWaitForAllMembers(t *testing.T) {
 		{"GET", docsRoot + "__ds/jwks.json", nil, http.StatusOK},
 		{"GET", AliasRoot + "__ds/jwks.json", nil, http.StatusOK},
 	} {
-		level.Store(stream.ApplicationsLevel - 1)
+		level.Store(feature.Applications - 1)
 		if r := s.do(step.method, step.path, "", step.headers...); r.status != http.StatusServiceUnavailable || !strings.Contains(r.body, "feature version 4") {
 			t.Errorf("%s %s: %d %s", step.method, step.path, r.status, r.body)
 		}
-		level.Store(stream.ApplicationsLevel)
+		level.Store(feature.Applications)
 		s.expect(s.do(step.method, step.path, "", step.headers...), step.later)
 	}
 }

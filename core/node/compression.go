@@ -1,5 +1,9 @@
 package node
 
+import (
+	"ursula/core/base/feature"
+)
+
 // Compression says whether a node compresses the cold objects that it writes.
 type Compression int
 
@@ -13,9 +17,6 @@ const (
 	CompressOff
 )
 
-// compressionLevel is the feature version of a group whose replicas all read compressed objects.
-const compressionLevel = 2
-
 // compression returns the flusher's cold.Options.Compress.
 func (s *objectStore) compression(o *Options) func(group uint32) bool {
 	mode, cluster := o.Compression, o.Cluster
@@ -28,6 +29,6 @@ func (s *objectStore) compression(o *Options) func(group uint32) bool {
 	}
 	return func(group uint32) bool {
 		c := s.get(group)
-		return c != nil && c.g.Level() >= compressionLevel && allowed()
+		return c != nil && c.g.Level() >= feature.Index && allowed()
 	}
 }

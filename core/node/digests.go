@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/stream"
 )
@@ -14,11 +15,11 @@ import (
 const digestsAtOnce = 64
 
 // restartDigests removes trimmed bytes from the digests of a replica's streams, where a trim under earlier rules left them. It
-// reports whether there were any. Below stream.DigestRestartLevel it cannot remove them.
+// reports whether there were any. Below feature.Identity it cannot remove them.
 func restartDigests(ctx context.Context, p *proposer, g *replica.Group) (found bool, err error) {
 	state := g.Engine.Replica().Freeze()
 	defer state.Release()
-	possible := p.groups.Level() >= stream.DigestRestartLevel
+	possible := p.groups.Level() >= feature.Identity
 	proposals, ctx := errgroup.WithContext(ctx)
 	proposals.SetLimit(digestsAtOnce)
 	err = state.EachTrimmedDigest(func(c *stream.Command) bool {

@@ -7,17 +7,18 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
 
-// onTrimmedTrio runs a test on a cluster below stream.DigestRestartLevel, with an idle stream whose digest has trimmed bytes. store is
+// onTrimmedTrio runs a test on a cluster below feature.Identity, with an idle stream whose digest has trimmed bytes. store is
 // the disk of its object store.
 func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs.FS, upgrade func())) {
 	var level atomic.Uint64
-	level.Store(stream.DigestRestartLevel - 1)
+	level.Store(feature.Identity - 1)
 	store := faultfs.New()
 	onTrio(t, func(c *trio) {
 		s := newShared(t, store)
@@ -44,7 +45,7 @@ func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs
 				t.Fatal(err)
 			}
 		}
-		test(t, c, store, func() { level.Store(stream.Level) })
+		test(t, c, store, func() { level.Store(feature.Newest) })
 		wantEqualReplicas(t, c)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/replication/group"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
@@ -115,7 +116,7 @@ func TestAForkOfLostBytesDoesNotKeepABucket(t *testing.T) {
 		mustCreate(t, n, forking(n, "v1/whole", "aaaa/whole", stream.CurrentTail, 0))
 		mustDelete(t, n, "aaaa/damaged")
 		mustDelete(t, n, "aaaa/whole")
-		level.Store(stream.Level)
+		level.Store(feature.Newest)
 		if err := n.Buckets().Delete(t.Context(), "aaaa"); err != nil {
 			t.Fatal(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ursula/core/base/feature"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -13,7 +14,7 @@ func TestIdentitiesWaitForAllMembers(t *testing.T) {
 	var common atomic.Uint64
 	known := func(c *trio) { c.tune = func(o *Options) { o.Cluster.Level = common.Load } }
 	onTrio(t, known, func(t *testing.T, c *trio) {
-		common.Store(stream.IdentityLevel - 1)
+		common.Store(feature.Identity - 1)
 		leader, followers := c.leads("v1/a")
 		old, err := leader.Create(t.Context(), creation("v1/a", "text/plain"))
 		if err != nil {
@@ -36,7 +37,7 @@ func TestIdentitiesWaitForAllMembers(t *testing.T) {
 				t.Fatalf("before the upgrade: %v", err)
 			}
 		}
-		common.Store(stream.IdentityLevel)
+		common.Store(feature.Identity)
 		if err := errors.Join(send(old.Info.Identity()), create()); err != nil {
 			t.Fatalf("after the upgrade: %v", err)
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/feature"
 	"ursula/core/base/iolock"
 	"ursula/core/node/replica"
 	"ursula/core/replication/group"
@@ -220,7 +221,7 @@ func (x *indexer) spill(g *replica.Group, rewrite bool) error {
 func (x *indexer) upgrade(ctx context.Context) (err error) {
 	for _, g := range x.groups.All() {
 		var has bool
-		if g.Leads() && g.Level() < 2 && x.groups.Level() >= 2 {
+		if g.Leads() && g.Level() < feature.Index && x.groups.Level() >= feature.Index {
 			g.View(func(m *stream.Machine) { has = m.HasTables() })
 		}
 		if has {

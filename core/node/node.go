@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"ursula/core/base/dirty"
+	"ursula/core/base/feature"
 	"ursula/core/cold/fence"
 	"ursula/core/node/buckets"
 	"ursula/core/node/fork"
@@ -131,7 +132,7 @@ func (n *Node) open(ctx context.Context) error {
 	}
 	if n.options.Cluster == nil {
 		// A node on a full disk must start, so that streams can be deleted.
-		if err := n.directory.RecordFeatureVersion(stream.Level); err != nil {
+		if err := n.directory.RecordFeatureVersion(feature.Newest); err != nil {
 			n.options.Logger.Warn("the feature version is not raised before the next start", "error", err)
 		}
 	}
@@ -151,7 +152,7 @@ func (n *Node) open(ctx context.Context) error {
 }
 
 // unrecordedLevel is the highest feature version that a standalone node uses without recording it in its directory.
-const unrecordedLevel = 2
+const unrecordedLevel = feature.Index
 
 // wire builds the parts, and opens the object store. It opens no replica and starts no goroutine.
 func (n *Node) wire(id datadir.Identity) error {

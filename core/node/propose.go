@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"ursula/core/base/buggify"
+	"ursula/core/base/feature"
 	"ursula/core/base/invariants"
 	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
@@ -209,7 +210,7 @@ func (p *proposer) upgrade(ctx context.Context, g *replica.Group, e engine, c *s
 // upgrades reports whether upgrade would propose something, or refuse the command.
 func (p *proposer) upgrades(g *replica.Group, c *stream.Command) bool {
 	switch {
-	case c.Op == stream.OpUpgrade, g.Level() >= stream.Level:
+	case c.Op == stream.OpUpgrade, g.Level() >= feature.Newest:
 		return false
 	case g.Engine == nil: // the leader upgrades the group
 		return c.Level() > 0 && c.Level() > p.groups.Level()

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/feature"
 	"ursula/core/node/buckets"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -144,7 +145,7 @@ const sweepTimeout = 5 * time.Second
 
 // sweepSubscriptions erases the subscriptions of a deleted bucket.
 func (n *Node) sweepSubscriptions(ctx context.Context, b namespace.Bucket) {
-	if n.groups.Level() < stream.ApplicationsLevel {
+	if n.groups.Level() < feature.Applications {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)

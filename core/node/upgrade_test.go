@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
@@ -42,10 +43,10 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 			t.Errorf("settings of a bucket that some members would drop: %v", err)
 		}
 		upgraded.Store(true)
-		for want := uint64(1); want <= stream.Level+1; want++ { // the members of an edge may be newer than it
+		for want := uint64(1); want <= feature.Newest+1; want++ { // the members of an edge may be newer than it
 			common.Store(want)
 			mustAppend(t, follow[1].Node, addition("v1/a", "text/plain", []byte("x")))
-			if level := leader.group("v1/a").Level(); level != min(want, stream.Level) {
+			if level := leader.group("v1/a").Level(); level != min(want, feature.Newest) {
 				t.Errorf("the group has level %d when all members know level %d", level, want)
 			}
 		}
@@ -62,7 +63,7 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 func TestANewNodeFollowsTheNewestRules(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, n *Node) {
 		mustCreate(t, n, creation("v1/a", "text/plain"))
-		if level := n.group("v1/a").Level(); level != stream.Level {
+		if level := n.group("v1/a").Level(); level != feature.Newest {
 			t.Errorf("the group has level %d", level)
 		}
 	})

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"math/bits"
 	"strings"
+
+	"ursula/core/base/feature"
 )
 
 // BucketUsage is a bucket's usage in one group, or the sum over all groups. The state machine counts usage as it
@@ -132,7 +134,9 @@ func (m *Machine) closeAccount(bucket string) {
 // hasTotals reports whether a bucket's cumulative totals (appends, bytes written, byte-hours) are valid at the given
 // feature version. They are, except for the built-in bucket below version 2. Below that version, some replicas may run
 // release 0.2, which does not keep these totals for that bucket. The replicas could therefore disagree on them.
-func hasTotals(bucket string, level uint64) bool { return bucket != DefaultBucket || level >= 2 }
+func hasTotals(bucket string, level uint64) bool {
+	return bucket != DefaultBucket || level >= feature.Index
+}
 
 // startBuiltInTotals sets the built-in bucket's cumulative totals (appends, bytes written, byte-hours) to zero. It runs
 // when the group reaches feature version 2, so that all replicas count from the same values (see hasTotals).
@@ -193,7 +197,7 @@ func (m *Machine) Added(c *Command) int64 {
 	switch {
 	case found && c.Op == OpAttributes:
 		return int64(len(c.Attributes) - len(s.attributes()))
-	case m.level < 2 && c.Op == OpCreate:
+	case m.level < feature.Index && c.Op == OpCreate:
 		return c.MaxAdded() - c.copied()
 	case found && c.Op == OpPublish:
 		return s.addedBySnapshot(c.Snapshot)

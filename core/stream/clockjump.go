@@ -1,6 +1,10 @@
 package stream
 
-// Temporary producers expire by the clocks of a group's leaders. From RecoveryLevel on, these rules keep a clock that jumps, or
+import (
+	"ursula/core/base/feature"
+)
+
+// Temporary producers expire by the clocks of a group's leaders. From feature.Recovery on, these rules keep a clock that jumps, or
 // differs between leaders, from expiring a producer that may still retry.
 
 const (
@@ -14,7 +18,7 @@ const (
 
 // use records that a client uses s, which must be modifiable. It invalidates the results of producers.find.
 func (m *Machine) use(s *state, now int64) {
-	if now-s.touched > maxSilence && s.writers != nil && m.level >= RecoveryLevel {
+	if now-s.touched > maxSilence && s.writers != nil && m.level >= feature.Recovery {
 		s.producers.skipSilence(s.touched, now)
 	}
 	s.touched = max(s.touched, now)
@@ -22,7 +26,7 @@ func (m *Machine) use(s *state, now int64) {
 
 // producerTime returns the time that the producer of the append c gets as its last use.
 func (m *Machine) producerTime(s *state, c *Command) int64 {
-	if ahead := s.touched - c.Now; 0 < ahead && ahead <= maxSkew && isTemporary(c.Producer.ID) && m.level >= RecoveryLevel {
+	if ahead := s.touched - c.Now; 0 < ahead && ahead <= maxSkew && isTemporary(c.Producer.ID) && m.level >= feature.Recovery {
 		return s.touched
 	}
 	return c.Now

@@ -1,6 +1,10 @@
 package stream
 
-import "testing"
+import (
+	"testing"
+
+	"ursula/core/base/feature"
+)
 
 func TestARetryIsRecognizedAfterAJumpOfTheClock(t *testing.T) {
 	for name, other := range map[string]func(x *sharedStream){
@@ -12,7 +16,7 @@ func TestARetryIsRecognizedAfterAJumpOfTheClock(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, producers := range []int{2, 2 * fewProducers} {
-				for _, level := range []uint64{RecoveryLevel - 1, RecoveryLevel} {
+				for _, level := range []uint64{feature.Recovery - 1, feature.Recovery} {
 					for _, jump := range []int64{11 * minute, 1000 * maxSkew} {
 						x := newSharedStream(t, level, 0)
 						for i := range producers {
@@ -22,7 +26,7 @@ func TestARetryIsRecognizedAfterAJumpOfTheClock(t *testing.T) {
 						other(x)
 						x.wait(temporaryRetention)
 						x.want(x.append("", 0), nil, false)
-						x.want(x.append(temporaryID(1), 0), nil, level == RecoveryLevel)
+						x.want(x.append(temporaryID(1), 0), nil, level == feature.Recovery)
 					}
 				}
 			}
@@ -31,19 +35,19 @@ func TestARetryIsRecognizedAfterAJumpOfTheClock(t *testing.T) {
 }
 
 func TestARetryIsRecognizedWhenALeaderWhoseClockIsAheadReturns(t *testing.T) {
-	for _, level := range []uint64{RecoveryLevel - 1, RecoveryLevel} {
+	for _, level := range []uint64{feature.Recovery - 1, feature.Recovery} {
 		x := newSharedStream(t, level, 0)
 		x.wait(11 * minute)
 		x.now -= 11 * minute
 		x.want(x.append(temporaryID(0), 0), nil, false)
 		x.now += 11 * minute
 		x.want(x.append("", 0), nil, false)
-		x.want(x.append(temporaryID(0), 0), nil, level == RecoveryLevel)
+		x.want(x.append(temporaryID(0), 0), nil, level == feature.Recovery)
 	}
 }
 
 func TestTemporaryProducersExpireDespiteSilencesAndWrongClocks(t *testing.T) {
-	x := newSharedStream(t, RecoveryLevel, 0)
+	x := newSharedStream(t, feature.Recovery, 0)
 	for i := range 10 {
 		x.now += 60 * minute
 		x.want(x.append(temporaryID(i), 0), nil, false)
@@ -53,7 +57,7 @@ func TestTemporaryProducersExpireDespiteSilencesAndWrongClocks(t *testing.T) {
 		t.Errorf("%d producers of hourly appends are remembered, want 2", n)
 	}
 
-	x = newSharedStream(t, RecoveryLevel, 0)
+	x = newSharedStream(t, feature.Recovery, 0)
 	x.m.Apply(&Command{Op: OpTouch, Name: "v1/a/s", Now: 2 * maxSkew}, nil)
 	x.want(x.append(temporaryID(0), 0), nil, false)
 	x.wait(producerRetention)

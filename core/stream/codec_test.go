@@ -7,6 +7,7 @@ import (
 	"io"
 	"testing"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 )
 
@@ -157,17 +158,17 @@ func TestNewerEncodingsAreNotMalformed(t *testing.T) {
 		"an entry in a checkpoint": empty.Add(entry),
 	}
 	_, errs["an entry"] = DecodeEntry(entry)
-	_, errs["an upgrade"] = DecodeCommand([]byte{byte(OpUpgrade), tagLevel, Level + 1, tagEnd})
+	_, errs["an upgrade"] = DecodeCommand([]byte{byte(OpUpgrade), tagLevel, feature.Newest + 1, tagEnd})
 	_, errs["a snapshot"] = ReadSnapshot(bytes.NewReader(append([]byte(snapshotMagic), 200)))
-	_, errs["a snapshot's counters"] = ReadSnapshot(bytes.NewReader(append(append([]byte(snapshotMagic), level4Version), counters(Level+1)...)))
-	_, errs["a checkpoint's counters"] = NewRebuild(nil, counters(Level+1), nil)
+	_, errs["a snapshot's counters"] = ReadSnapshot(bytes.NewReader(append(append([]byte(snapshotMagic), level4Version), counters(feature.Newest+1)...)))
+	_, errs["a checkpoint's counters"] = NewRebuild(nil, counters(feature.Newest+1), nil)
 	_, errs["a checkpoint's item"] = NewRebuild(nil, nil, []byte{200, 0, 0, 0, 0})
 	for what, err := range errs {
 		if !errors.Is(err, formats.ErrNewer) || errors.Is(err, ErrCodec) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if _, err := NewRebuild(nil, counters(Level), nil); !errors.Is(err, ErrCodec) {
+	if _, err := NewRebuild(nil, counters(feature.Newest), nil); !errors.Is(err, ErrCodec) {
 		t.Errorf("too many counters at this feature version: %v", err)
 	}
 }

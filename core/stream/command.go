@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"ursula/core/base/feature"
 )
 
 // Command is one change to a group's state. Op determines which fields are used; the others are zero. The proposer sets
@@ -98,15 +100,15 @@ func (c *Command) Level() uint64 {
 	var fields uint64
 	switch {
 	case c.Op == OpCreate && c.Name.IsDeep(), c.Fold != nil:
-		fields = ApplicationsLevel
+		fields = feature.Applications
 	case c.hasIdentity():
-		fields = IdentityLevel
+		fields = feature.Identity
 	case c.SeqSpan > 0, c.conditional():
-		fields = 2
+		fields = feature.Index
 	case c.Ends != nil, c.Match != nil, c.Before != nil, len(c.Attributes) > 0, c.Snapshot != nil, c.First != Mark{}:
-		fields = 1
+		fields = feature.Extensions
 	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // version 0 has no other buckets, and checks no Gate
-		fields = 1
+		fields = feature.Extensions
 	}
 	return max(fields, c.Op.properties().level)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 )
 
@@ -103,7 +104,7 @@ func appendOptional(dst []byte, c *Command) []byte {
 	}
 	dst = appendTagged(dst, tagRef, c.Ref)
 	dst = appendTaggedUint(dst, tagID, c.ID)
-	if c.Op == OpUpgrade && c.FeatureVersion > 1 {
+	if c.Op == OpUpgrade && c.FeatureVersion >= feature.Index {
 		dst = appendTaggedUint(dst, tagLevel, c.FeatureVersion)
 	} else {
 		dst = appendTaggedUint(dst, tagAt, *c.atField())

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"testing"
+
+	"ursula/core/base/feature"
 )
 
 // The format of a digest's state is ours, and must be that of crypto/sha256 still.
@@ -74,7 +76,7 @@ func TestStreamsOfAnEarlierBuild(t *testing.T) {
 	one := &Command{Op: OpAppend, Name: "v1/a", ContentType: "application/json", Data: []byte("1,\n")}
 	apply(&Command{Op: OpCreate, Name: "v1/a", ContentType: "application/json", Expiry: Forever()})
 	apply(one)
-	apply(&Command{Op: OpUpgrade, FeatureVersion: Level})
+	apply(&Command{Op: OpUpgrade, FeatureVersion: feature.Newest})
 	if info, err := m.Stat("v1/a", 0); err != nil || info.Digest != nil {
 		t.Errorf("after the upgrade: %+v, %v", info, err)
 	}

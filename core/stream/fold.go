@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"slices"
+
+	"ursula/core/base/feature"
 )
 
 // Fold describes the compaction of a State stream: a subsequence of the messages before a position that gives a new reader
@@ -17,7 +19,7 @@ type Fold struct {
 	Size    uint64 // of the content, at most At
 	ID      uint64 // incarnation of the internal stream; 0 if there is no content, because the first fold was too large
 
-	TooLarge bool // the next fold exceeded the limits; below RecoveryLevel there will be no other
+	TooLarge bool // the next fold exceeded the limits; below feature.Recovery there will be no other
 }
 
 // HasContent reports whether readers can start with the fold. f may be nil.
@@ -97,7 +99,7 @@ func (m *Machine) fold(c *Command) Result {
 		err = ErrForeignOffset
 	case !s.media.json:
 		err = ErrContentType
-	case next == nil && info.NeedsFold(), next != nil && (!info.Foldable() || old.TooLarge && m.level < RecoveryLevel):
+	case next == nil && info.NeedsFold(), next != nil && (!info.Foldable() || old.TooLarge && m.level < feature.Recovery):
 		err = ErrStaleFold
 	case next == nil:
 		m.dropFold(s)

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+
+	"ursula/core/base/feature"
 )
 
 const foldedName Name = "v1/state"
@@ -16,7 +18,7 @@ func foldCommands() []Command {
 	}
 	fork.InheritFold(&Fold{At: 9, Records: 3, Size: 3}, []byte("3,\n"))
 	return []Command{
-		{Op: OpUpgrade, FeatureVersion: ApplicationsLevel},
+		{Op: OpUpgrade, FeatureVersion: feature.Applications},
 		{Op: OpCreate, Name: foldedName, Now: 1000, Expiry: Expiry{TTL: 60}, ContentType: "application/json", Data: []byte("1,\n2,\n3,\n4,\n")},
 		{Op: OpFold, Name: foldedName, Now: 2000, ID: MaxGroups, Fold: &Fold{At: 9, Records: 3, Size: 3}, Data: []byte("3,\n")},
 		{Op: OpTrim, Name: foldedName, ID: MaxGroups, Position: 6, Before: new(uint64(2)), Automatic: true, Fold: &Fold{}},
@@ -47,7 +49,7 @@ func TestRulesOfFolds(t *testing.T) {
 	}
 	var (
 		remove   = Command{Op: OpFold}
-		upgrade  = Command{Op: OpUpgrade, FeatureVersion: RecoveryLevel}
+		upgrade  = Command{Op: OpUpgrade, FeatureVersion: feature.Recovery}
 		tooLarge = Command{Op: OpFold, Fold: &Fold{TooLarge: true}}
 		retain   = Command{Op: OpTrim, Position: 12, Before: new(uint64(4)), Automatic: true}
 		relying  = Command{Op: OpTrim, Position: 12, Before: new(uint64(4)), Automatic: true, Fold: &Fold{}}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/invariants"
 )
 
@@ -103,7 +104,7 @@ func (m *Machine) abandon(c *Command) Result {
 //   - The group is below feature version 3, so some replicas may not support the cancellation.
 //   - The command has a condition or an identity. These are checked only against a visible stream.
 func (m *Machine) cancelFork(c *Command) Result {
-	if m.level < 3 || c.conditional() || c.hasIdentity() {
+	if m.level < feature.Identity || c.conditional() || c.hasIdentity() {
 		return Result{Err: ErrPending}
 	}
 	s, _ := m.streams.Get(c.Name)

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"ursula/core/base/feature"
 )
 
 // A stream's identity distinguishes it from earlier and later streams of the same name. An incarnation does that too,
@@ -17,9 +19,6 @@ import (
 // incarnation, because recovery from a damaged index (see Salvage) may have to guess the incarnation. A stream stores
 // an identity if its creator supplied one, or if an earlier stream of the same name may have had the same creation
 // time.
-
-// IdentityLevel is the first feature version in which a command may name the identity of its stream.
-const IdentityLevel = 3
 
 // MaxIdentity bounds the length of an identity.
 const MaxIdentity = 64
@@ -89,7 +88,7 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 // derived in this way. If the creation time of a new stream is not later than m.removed, assignIdentity also hashes the
 // new stream's incarnation. That makes its identity unique.
 func (m *Machine) retireIdentity(s *state) {
-	if m.level >= IdentityLevel && s.storedIdentity() == "" && !s.name.isInternal() {
+	if m.level >= feature.Identity && s.storedIdentity() == "" && !s.name.isInternal() {
 		m.removed = max(m.removed, s.created)
 	}
 }

@@ -5,13 +5,15 @@ import (
 	"errors"
 	"maps"
 	"testing"
+
+	"ursula/core/base/feature"
 )
 
 // identityCommands leave a stream with a given identity, and one that stores an identity because of its predecessor.
 func identityCommands() []Command {
 	create := Command{Op: OpCreate, Name: "v1/again", Now: 1000, Expiry: Forever()}
 	return []Command{
-		{Op: OpUpgrade, FeatureVersion: IdentityLevel},
+		{Op: OpUpgrade, FeatureVersion: feature.Identity},
 		{Op: OpCreate, Name: "v1/given", Now: 1000, Expiry: Forever(), Identity: "doc-1"},
 		{Op: OpAppend, Name: "v1/given", Now: 1000, ContentType: DefaultContentType, Data: []byte("a"), Identity: "doc-1"},
 		create,
@@ -116,14 +118,14 @@ func TestANameNeverRepeatsAnIdentity(t *testing.T) {
 func TestNoIdentityIsStoredBeforeTheUpgrade(t *testing.T) {
 	create := Command{Op: OpCreate, Name: "v1/s", Now: 1000, Expiry: Forever()}
 	m := OldestMachine(0)
-	for _, c := range []Command{{Op: OpUpgrade, FeatureVersion: IdentityLevel - 1}, create, {Op: OpDelete, Name: "v1/s", Now: 1000}, create} {
+	for _, c := range []Command{{Op: OpUpgrade, FeatureVersion: feature.Identity - 1}, create, {Op: OpDelete, Name: "v1/s", Now: 1000}, create} {
 		m.Apply(&c, nil)
 	}
 	before, err := m.Stat("v1/s", 1000)
 	if err != nil || before.StoredIdentity != "" || m.removed != 0 {
 		t.Fatalf("%+v, %v, and a stream was removed at %d", before, err, m.removed)
 	}
-	m.Apply(&Command{Op: OpUpgrade, FeatureVersion: IdentityLevel}, nil)
+	m.Apply(&Command{Op: OpUpgrade, FeatureVersion: feature.Identity}, nil)
 	if r, _ := m.Apply(&Command{Op: OpAppend, Name: "v1/s", Now: 1000, Close: true, Identity: before.Identity()}, nil); r.Err != nil {
 		t.Error(r.Err)
 	}
@@ -146,7 +148,7 @@ func TestAnotherIdentityChangesNothing(t *testing.T) {
 		{Command{Op: OpCreate, Name: add.Name, Expiry: Forever(), Identity: "other"}, ErrExists},
 	} {
 		c.Now = 2000
-		if r, _ := m.Apply(&c.Command, nil); !errors.Is(r.Err, c.want) || !bytes.Equal(snapshotOf(t, m), before) || c.Level() != IdentityLevel {
+		if r, _ := m.Apply(&c.Command, nil); !errors.Is(r.Err, c.want) || !bytes.Equal(snapshotOf(t, m), before) || c.Level() != feature.Identity {
 			t.Errorf("operation %d of level %d on %s: %v, want %v and no change", c.Op, c.Level(), c.Name, r.Err, c.want)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 	"ursula/core/base/invariants"
 	"ursula/core/stream/slot"
@@ -22,7 +23,7 @@ type Machine struct {
 	streams    streamSet
 	pending    sortedMap[Name, struct{}] // names of the pending forks: those still being created
 	lastStream uint64                    // the newest incarnation (stream ID)
-	removed    int64                     // latest creation time of a removed stream (see retireIdentity); 0 below IdentityLevel
+	removed    int64                     // latest creation time of a removed stream (see retireIdentity); 0 below feature.Identity
 
 	outbox     sortedMap[uint64, *Fork] // references of removed forks, to be released in their sources' groups
 	lastOutbox uint64
@@ -82,7 +83,7 @@ const MaxGroups = 4096
 // two groups allocate the same incarnation.
 func NewMachine(group uint32) *Machine {
 	group %= MaxGroups
-	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), level: Level}
+	return &Machine{generation: 1, share: slot.All(), parent: group, lastStream: uint64(group), level: feature.Newest}
 }
 
 // SkipIncarnations advances the incarnation counter past the values that an earlier process may have used. It is for a
@@ -341,34 +342,16 @@ func (m *Machine) keepObject(id uint64, o object) {
 	m.garbage = append(m.garbage, id)
 }
 
-// Level is the highest feature version that this build supports. A group's feature version selects the rules that its
-// replicas apply. A group starts at version 0, because the log may begin with commands of a build without feature
-// versions. OpUpgrade raises the version once all members support a higher one.
-//
-//	0  the rules of the first builds
-//	1  the commands and rules of release 0.2
-//	2  the commands and rules of release 0.3
-//	3  identities, temporary producers, and digests that restart after a trim
-//	4  the commands and rules of release 0.4
-//	5  all commands and rules of this build
-const Level = RecoveryLevel
-
-// ApplicationsLevel is the first feature version with deep paths and subscriptions in every bucket, marked appends and
-// folds.
-const ApplicationsLevel = 4
-
-// RecoveryLevel is the first feature version in which a stream that was too large to be folded can get a fold again, the links
-// of subscriptions record skipped bytes, and temporary producers outlive a jump of the clock.
-const RecoveryLevel = 5
-
 // checkLevel refuses the feature version of a later release.
-func checkLevel(level uint64) error { return formats.Check("the group's feature set", level, Level) }
+func checkLevel(level uint64) error {
+	return formats.Check("the group's feature set", level, feature.Newest)
+}
 
 // OldestMachine returns the state of a group before the first entry of its Raft log is applied. That is an empty
 // machine at feature version 0.
 func OldestMachine(group uint32) *Machine {
 	m := NewMachine(group)
-	m.level = 0
+	m.level = feature.Initial
 	return m
 }
 
@@ -377,7 +360,7 @@ func (m *Machine) Level() uint64 { return m.level }
 
 // upgrade applies OpUpgrade. The feature version never decreases.
 func (m *Machine) upgrade(c *Command) Result {
-	if m.level < 2 && c.FeatureVersion >= 2 {
+	if m.level < feature.Index && c.FeatureVersion >= feature.Index {
 		m.startBuiltInTotals()
 	}
 	m.level = max(m.level, c.FeatureVersion)

@@ -95,7 +95,7 @@ func (n Name) owner() Name {
 }
 
 // IsDeep reports whether n is outside the built-in bucket and has a path of more than two segments. Such names need
-// ApplicationsLevel, because earlier releases compute another slot for them.
+// feature.Applications, because earlier releases compute another slot for them.
 func (n Name) IsDeep() bool {
 	return n.Bucket() != DefaultBucket && strings.Count(string(n.owner()), "/") > 2
 }

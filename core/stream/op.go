@@ -1,5 +1,9 @@
 package stream
 
+import (
+	"ursula/core/base/feature"
+)
+
 // Op is the operation of a Command.
 type Op uint8
 
@@ -44,34 +48,34 @@ const (
 // operations has a row for each Op. All code that treats operations by class reads this table. The rows are unkeyed
 // struct literals, so the compiler rejects one that omits a property. Apply refuses an operation without a row.
 var operations = [...]properties{
-	OpCreate:         {0, byClient, reservesDisk, streamQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCreate},
-	OpAppend:         {0, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).endsFit},
-	OpDelete:         {0, byClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpTouch:          {0, byNode, reservesDisk, noQuota, checkpointed, resendable, noIncarnation, nil},
-	OpExpire:         {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpRetain:         {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpRelease:        {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpActivate:       {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpAbandon:        {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpSettle:         {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpFlush:          {0, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, (*Command).validFlush},
-	OpSweep:          {0, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
-	OpMetadata:       {0, byNode, reservesDisk, noQuota, checkpointed, sendOnce, noIncarnation, (*Command).validMetadata},
-	OpSplit:          {0, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpSplitDone:      {0, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
-	OpReturn:         {0, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
-	OpUpgrade:        {0, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
-	OpPublish:        {1, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validPublish},
-	OpTrim:           {1, byClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpAttributes:     {1, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpTransaction:    {1, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).oneAffinity},
-	OpBucket:         {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpDate:           {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpCopy:           {2, byNode, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCopy},
-	OpDetach:         {2, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, newIncarnation, nil},
-	OpFold:           {ApplicationsLevel, byNode, reservesDisk, noQuota, checkpointed, sendOnce, newIncarnation, (*Command).validFold},
-	OpImport:         {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpImportProducer: {1, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpCreate:         {feature.Initial, byClient, reservesDisk, streamQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCreate},
+	OpAppend:         {feature.Initial, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).endsFit},
+	OpDelete:         {feature.Initial, byClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpTouch:          {feature.Initial, byNode, reservesDisk, noQuota, checkpointed, resendable, noIncarnation, nil},
+	OpExpire:         {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpRetain:         {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpRelease:        {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpActivate:       {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpAbandon:        {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpSettle:         {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpFlush:          {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, (*Command).validFlush},
+	OpSweep:          {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
+	OpMetadata:       {feature.Initial, byNode, reservesDisk, noQuota, checkpointed, sendOnce, noIncarnation, (*Command).validMetadata},
+	OpSplit:          {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpSplitDone:      {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
+	OpReturn:         {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
+	OpUpgrade:        {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
+	OpPublish:        {feature.Extensions, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validPublish},
+	OpTrim:           {feature.Extensions, byClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpAttributes:     {feature.Extensions, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpTransaction:    {feature.Extensions, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).oneAffinity},
+	OpBucket:         {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpDate:           {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpCopy:           {feature.Index, byNode, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCopy},
+	OpDetach:         {feature.Index, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, newIncarnation, nil},
+	OpFold:           {feature.Applications, byNode, reservesDisk, noQuota, checkpointed, sendOnce, newIncarnation, (*Command).validFold},
+	OpImport:         {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpImportProducer: {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 }
 
 // properties is a row of the operations table.

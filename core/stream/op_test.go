@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strconv"
 	"testing"
+
+	"ursula/core/base/feature"
 )
 
 // declaredOps returns the package's Op constants by name. It reads the source, so that no list needs maintenance.
@@ -59,7 +61,7 @@ func TestEveryOperationHasACompleteRow(t *testing.T) {
 		if op.HasQuota() && !op.ReservesDisk() {
 			t.Errorf("%s adds to a bucket, but reserves no disk space", name)
 		}
-		if level := op.properties().level; level > Level {
+		if level := op.properties().level; level > feature.Newest {
 			t.Errorf("%s needs feature version %d, which this build lacks", name, level)
 		}
 		c := &Command{Op: op, Flush: &Flush{}, Metadata: &MetadataBatch{}}

@@ -1,13 +1,15 @@
 package stream
 
-import "strings"
+import (
+	"strings"
+
+	"ursula/core/base/feature"
+)
 
 // TemporaryPrefix begins the id of a temporary producer. A client generates such an id only so that it can retry its
-// appends safely. It stops using the id without telling the server, so unused ids pile up. From feature version 3
-// (temporaryLevel), temporary producers therefore have a separate limit, and are removed sooner than other producers.
+// appends safely. It stops using the id without telling the server, so unused ids pile up. From
+// feature.Identity, temporary producers therefore have a separate limit, and are removed sooner than other producers.
 const TemporaryPrefix = "__ds-tmp-"
-
-const temporaryLevel = 3
 
 const (
 	// producerRetention is a time in milliseconds, counted from a producer's last append. It has two uses:
@@ -45,7 +47,7 @@ func isTemporary(id string) bool { return strings.HasPrefix(id, TemporaryPrefix)
 // producers holds the producers of a stream in two tables. A producer whose id starts with TemporaryPrefix is in the
 // temporary table, and any other is in the ordinary table.
 //
-// Both tables are used at every feature version. But below version 3 (temporaryLevel), the producers in both follow the
+// Both tables are used at every feature version. But below feature.Identity, the producers in both follow the
 // same rules, and share one limit.
 type producers struct {
 	ordinary  producerTable
@@ -114,10 +116,10 @@ func (t *producers) setRanges(p *producer, a *recordRanges) {
 //
 // If the stream has reached its limit of producers, makeRoom evicts the one that has been idle longest. It returns an
 // error if that producer has not been idle long enough (see producerRetention and temporaryRetention). From feature
-// version temporaryLevel, this applies separately to ordinary and to temporary producers.
+// version 3, this applies separately to ordinary and to temporary producers.
 func (t *producers) makeRoom(id string, limits Limits, now int64, level uint64) error {
 	switch {
-	case level < temporaryLevel:
+	case level < feature.Identity:
 		if t.len() < limits.producers() || t.evict(t.oldest(), producerRetention, now) {
 			return nil
 		}

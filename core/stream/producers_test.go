@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"ursula/core/base/feature"
 )
 
 // TestProducersBehaveLikeTheirModel compares the tables with a plain map under the rule that counts both kinds together, on
@@ -49,7 +51,7 @@ func (x *producersExperiment) append(t *rapid.T) {
 	if known != (p != nil) || known && *p != was {
 		t.Fatalf("%s is remembered as %+v, want %+v", id, p, was)
 	}
-	if !known && (x.table.makeRoom(id, Limits{x.limit}, x.now, temporaryLevel-1) == nil) != x.makeRoom() {
+	if !known && (x.table.makeRoom(id, Limits{x.limit}, x.now, feature.Identity-1) == nil) != x.makeRoom() {
 		t.Fatalf("room for one more of %d, limit %d, at %d: the model disagrees", len(x.model), x.limit, x.now)
 	}
 	if !known && len(x.model) >= x.limit {
@@ -102,7 +104,7 @@ func BenchmarkProducers(b *testing.B) {
 		use := func(id string) {
 			now += producerRetention
 			known := t.find(id)
-			if known == nil && t.makeRoom(id, Limits{n}, now, Level) != nil {
+			if known == nil && t.makeRoom(id, Limits{n}, now, feature.Newest) != nil {
 				b.Fatal("no room")
 			}
 			t.accept(known, Producer{ID: id}, 1, now, nil)

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 	"ursula/core/stream/slot"
 )
@@ -149,15 +150,15 @@ func (s *Snapshot) write(w io.Writer, local bool) (int64, error) {
 
 func (s *Snapshot) version() byte {
 	switch {
-	case s.level >= ApplicationsLevel:
+	case s.level >= feature.Applications:
 		return level4Version
-	case s.level >= 3:
+	case s.level >= feature.Identity:
 		return level3Version
-	case s.level >= 2:
+	case s.level >= feature.Index:
 		return level2Version
 	case s.counters[0] >= MigratedFloor:
 		return migratedVersion
-	case s.level > 0:
+	case s.level >= feature.Extensions:
 		return leveledVersion
 	case s.slots != nil:
 		return dividedVersion
@@ -169,7 +170,7 @@ func (s *Snapshot) version() byte {
 // usage totals of each bucket (see account).
 func (s *Snapshot) writeCounters(e *itemWriter) {
 	counters := s.counters[:]
-	if s.level > 0 {
+	if s.level >= feature.Extensions {
 		counters = append(slices.Clip(counters), s.level)
 	}
 	if s.removed != 0 {
@@ -374,7 +375,7 @@ func (m *Machine) setCounters(d *Decoder) {
 		return
 	}
 	m.lastStream, m.lastOutbox, m.lastObject, m.lastVersion = c[0], c[1], c[2], c[3]
-	m.time, m.parent, m.level = int64(c[4]), m.Group(), 0
+	m.time, m.parent, m.level = int64(c[4]), m.Group(), feature.Initial
 	if len(c) >= 6 {
 		m.level = c[5]
 	}

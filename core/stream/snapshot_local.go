@@ -5,6 +5,8 @@ import (
 	"io"
 	"maps"
 	"slices"
+
+	"ursula/core/base/feature"
 )
 
 // A local snapshot stays on the disk of the replica that takes it. It contains the stream entries that changed since
@@ -22,7 +24,7 @@ func (s *Snapshot) WriteLocal(w io.Writer) error {
 	return err
 }
 
-func (s *Snapshot) isLocal() bool { return s.level >= 2 && s.streams.index != nil }
+func (s *Snapshot) isLocal() bool { return s.level >= feature.Index && s.streams.index != nil }
 
 // Tables returns the index tables that the output of WriteLocal refers to.
 func (s *Snapshot) Tables() (tables []Table) {

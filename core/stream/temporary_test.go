@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"ursula/core/base/feature"
 	"ursula/integration/scenario"
 )
 
@@ -71,7 +72,7 @@ func (x *sharedStream) state() *state {
 func TestTwentyThousandTemporaryProducersAMinute(t *testing.T) {
 	scenario.Large(t)
 	const perMinute = 20_000
-	x := newSharedStream(t, Level, 0)
+	x := newSharedStream(t, feature.Newest, 0)
 	x.want(x.append("idle", 0), nil, false)
 	for i := range 4 * perMinute {
 		x.now += minute / perMinute
@@ -108,7 +109,7 @@ func TestTwentyThousandTemporaryProducersAMinute(t *testing.T) {
 
 func TestTemporaryProducersHaveTheirOwnLimit(t *testing.T) {
 	for _, limit := range []int{1, 2 * fewProducers} {
-		x := newSharedStream(t, Level, limit)
+		x := newSharedStream(t, feature.Newest, limit)
 		for i := range 6 * limit {
 			x.want(x.append(temporaryID(i), 0), nil, false)
 		}
@@ -134,7 +135,7 @@ func TestTemporaryProducersHaveTheirOwnLimit(t *testing.T) {
 }
 
 func TestTemporaryProducersExpireAFewAtATime(t *testing.T) {
-	x := newSharedStream(t, Level, 0)
+	x := newSharedStream(t, feature.Newest, 0)
 	for i := range 2*maxExpired + 1 {
 		x.want(x.append(temporaryID(i), 0), nil, false)
 	}
@@ -152,7 +153,7 @@ func TestTemporaryProducersExpireAFewAtATime(t *testing.T) {
 }
 
 func TestTemporaryProducersAreOrdinaryBeforeTheUpgrade(t *testing.T) {
-	x := newSharedStream(t, temporaryLevel-1, 2)
+	x := newSharedStream(t, feature.Identity-1, 2)
 	x.want(x.append(temporaryID(0), 0), nil, false)
 	x.want(x.append("p", 0), nil, false)
 	x.now += temporaryRetention
@@ -164,7 +165,7 @@ func TestTemporaryProducersAreOrdinaryBeforeTheUpgrade(t *testing.T) {
 	x.now += producerRetention
 	x.want(x.append("p", 1), nil, false)
 	x.want(x.append(temporaryID(0), 0), nil, true)
-	x.m.Apply(&Command{Op: OpUpgrade, FeatureVersion: temporaryLevel, Now: x.now}, nil)
+	x.m.Apply(&Command{Op: OpUpgrade, FeatureVersion: feature.Identity, Now: x.now}, nil)
 	x.want(x.append("q", 0), nil, false)
 	x.want(x.append(temporaryID(1), 0), nil, false)
 	x.want(x.append(temporaryID(0), 0), nil, true)

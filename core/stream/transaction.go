@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream/ring"
 )
 
@@ -31,7 +32,7 @@ func (m *Machine) transact(c *Command, events []Event) (Result, []Event) {
 		}
 		parts[i] = r
 	}
-	if err := checkRepeats(parts); err != nil && m.level >= 2 {
+	if err := checkRepeats(parts); err != nil && m.level >= feature.Index {
 		return Result{Err: err}, events
 	}
 	for i := range c.Appends {

@@ -3,6 +3,8 @@ package stream
 import (
 	"bytes"
 	"crypto/sha256"
+
+	"ursula/core/base/feature"
 )
 
 // SHA-256 processes its input in blocks of 64 bytes. A running hash state buffers the last partial block, up to 63
@@ -12,10 +14,6 @@ import (
 // From feature version 3, a trim that removes some of the buffered bytes therefore restarts the digest at the first
 // untrimmed byte. The buffer holds the stream's last bytes, so if the trim reaches into it, every untrimmed byte is in
 // the buffer too. The new digest is computed from the buffer, without reading the stream's data.
-
-// DigestRestartLevel is the first feature version in which a trim also erases the trimmed bytes that a digest buffers
-// (see trimDigest).
-const DigestRestartLevel = 3
 
 // clear returns the stream bytes that the digest holds in clear text: the last partial block, which SHA-256 buffers.
 // The result is in stored form (see FrameJSON). The digest hashes JSON messages without the comma after each, so clear
@@ -57,7 +55,7 @@ func (s *state) clearBefore(m Mark) bool {
 // trimmed bytes could survive there. If that block has any, trimDigest replaces the digest by a new one that starts at
 // the first untrimmed byte.
 func (m *Machine) trimDigest(s *state) {
-	if m.level < DigestRestartLevel || !s.digestHasTrimmed() {
+	if m.level < feature.Identity || !s.digestHasTrimmed() {
 		return
 	}
 	first, stored := s.extra.first, s.digest.clear(s.media.json)
@@ -69,7 +67,7 @@ func (m *Machine) trimDigest(s *state) {
 }
 
 // EachTrimmedDigest finds the visible streams whose digest still contains trimmed bytes. SHA-256 buffers its last
-// partial block in clear text, and trims below feature version DigestRestartLevel did not erase that buffer.
+// partial block in clear text, and trims below feature.Identity did not erase that buffer.
 //
 // For each such stream, it calls visit with an OpTrim that erases those bytes. The command repeats the stream's last
 // trim, so its only effect is to restart the digest. EachTrimmedDigest stops when visit returns false. It reads all

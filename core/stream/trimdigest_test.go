@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"testing"
+
+	"ursula/core/base/feature"
 )
 
 // trimmedStream returns a machine at a level with a flushed stream that is trimmed before a message, and the stream's messages.
@@ -46,7 +48,7 @@ func TestATrimRestartsOnlyADigestWithTrimmedBytes(t *testing.T) {
 		}
 		for _, count := range []int{1, 6, 7, 8, 13, 32, 64} {
 			for trimmed := range count + 1 {
-				m, messages := trimmedStream(t, DigestRestartLevel, contentType, count, trimmed)
+				m, messages := trimmedStream(t, feature.Identity, contentType, count, trimmed)
 				restarts, from := len(hashed(messages))%sha256.BlockSize > len(hashed(messages[trimmed:])), 0
 				if restarts {
 					from = trimmed
@@ -58,12 +60,12 @@ func TestATrimRestartsOnlyADigestWithTrimmedBytes(t *testing.T) {
 					t.Fatalf("%s, %d of %d trimmed: the state has a trimmed message", contentType, trimmed, count)
 				}
 
-				old, _ := trimmedStream(t, DigestRestartLevel-1, contentType, count, trimmed)
+				old, _ := trimmedStream(t, feature.Identity-1, contentType, count, trimmed)
 				if from := digestOf(old, "v1/s").From; from != 0 {
 					t.Fatalf("the old rule has restarted the digest at %d", from)
 				}
 				spillNow(t, old, SpillOptions{})
-				old.Apply(&Command{Op: OpUpgrade, FeatureVersion: DigestRestartLevel}, nil)
+				old.Apply(&Command{Op: OpUpgrade, FeatureVersion: feature.Identity}, nil)
 				base, found := old.Cut(Base{}).Next(), false
 				err := old.Freeze().EachTrimmedDigest(func(c *Command) bool {
 					r, _ := old.Apply(c, nil)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/wake"
@@ -24,7 +25,7 @@ func (m *Manager) bucketCreated(ctx context.Context, bucket string) (int64, erro
 	switch {
 	case bucket == stream.DefaultBucket:
 		return 0, nil
-	case m.metadata.Level() < stream.ApplicationsLevel:
+	case m.metadata.Level() < feature.Applications:
 		return 0, wrap("read bucket", errEarlierVersion)
 	}
 	return m.metadata.BucketCreated(ctx, bucket)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
@@ -91,7 +92,7 @@ func (d *draft) batch() (stream.MetadataBatch, error) {
 		set := stream.MetadataSet{Key: linkKey(d.head.ID, path)}
 		if link := d.staged[path]; link != nil {
 			stored := *link
-			if d.metadata.Level() < stream.RecoveryLevel { // workers then learn of them only in the wake that finds them
+			if d.metadata.Level() < feature.Recovery { // workers then learn of them only in the wake that finds them
 				stored.Skipped = 0
 			}
 			set.Value = stored.Encode()

@@ -10,13 +10,14 @@ import (
 	"strconv"
 	"strings"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
 
 // marksLevel is the feature version from which marks replace the links of finished streams. A member of an earlier
 // release would take a stream without a link for a new one.
-const marksLevel = 3
+const marksLevel = feature.Identity
 
 // keptFinished is the number of finished streams that keep their links when the others are replaced, which happens when
 // there are twice as many. So clients see the cursors of recent jobs, and marks are written in batches.

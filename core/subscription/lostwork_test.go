@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
@@ -127,7 +128,7 @@ func TestCursorsThatStayReadableSkipNothing(t *testing.T) {
 
 func TestLinksKeepTheirFormatUntilAllMembersKnowSkippedBytes(t *testing.T) {
 	inWorld(t, func(w *world) {
-		w.metadata.SetLevel(stream.ApplicationsLevel)
+		w.metadata.SetLevel(feature.Applications)
 		w.pool("s", "events/*")
 		w.streams.Write("events/a", "12345")
 		synctest.Wait()

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -163,7 +164,7 @@ func (r *Reader) look(ctx context.Context, name stream.Name) (f found, err error
 		switch {
 		case err == nil:
 			if f.entry, err = stream.DecodeEntry(encoded); err != nil {
-				err = cmp.Or(formats.Check("the cluster's feature set", h.Level, stream.Level), err)
+				err = cmp.Or(formats.Check("the cluster's feature set", h.Level, feature.Newest), err)
 			}
 			return f, err
 		case errors.Is(err, manifest.ErrNoEntry):

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/edge/archive"
 )
@@ -21,8 +22,8 @@ func TestTheStoreHasIdentitiesAndTheFeatureVersion(t *testing.T) {
 				t.Errorf("%+v, %v, want the identity and the creation time of %+v", got, err, want)
 			}
 		}
-		if r.Level() != stream.Level {
-			t.Errorf("feature version %d, want %d", r.Level(), stream.Level)
+		if r.Level() != feature.Newest {
+			t.Errorf("feature version %d, want %d", r.Level(), feature.Newest)
 		}
 	})
 }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"ursula/core/base/feature"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
-	"ursula/core/stream"
 )
 
 // Settings returns those settings of a bucket that change what reads return, as of the heartbeat. For a bucket that is newer
@@ -25,8 +25,8 @@ func (r *Reader) Settings(ctx context.Context, bucket string) (namespace.Setting
 	return namespace.Reading(h.Buckets[bucket]).Settings(), nil
 }
 
-// knows reports whether the heartbeat tells how a bucket is read. Below stream.ApplicationsLevel no setting affects that.
+// knows reports whether the heartbeat tells how a bucket is read. Below feature.Applications no setting affects that.
 func (h *heartbeat) knows(bucket string) bool {
 	_, listed := h.Buckets[bucket]
-	return listed || h.Level < stream.ApplicationsLevel
+	return listed || h.Level < feature.Applications
 }

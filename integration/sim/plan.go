@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ursula/cmd/ursula/config"
-	"ursula/core/stream"
+	"ursula/core/base/feature"
 	"ursula/core/stream/slot"
 )
 
@@ -116,7 +116,7 @@ func (p Plan) String() string {
 	return fmt.Sprintf("seed %d: %v, %d nodes, %d edges, %d groups, %d for each node, %d shards, objects in %v, segments of %d KiB, %d KiB hot, "+
 		"checkpoints every %v, skew %v, latency of network %v, disk %v, store %v, feature version %d",
 		p.Seed, p.Length, p.Nodes, p.Edges, c.Groups, p.PerNode, p.Shards, c.Cold.Store, c.SegmentBytes>>10, c.Hot.Bytes>>10,
-		c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency, cmp.Or(p.FeatureVersion, stream.Level))
+		c.Cold.Interval, p.Skew, p.NetworkLatency, p.SyncLatency, p.StoreLatency, cmp.Or(p.FeatureVersion, feature.Newest))
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }

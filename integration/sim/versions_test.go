@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"ursula/control/admin"
+	"ursula/core/base/feature"
 	"ursula/core/storage/datadir"
-	"ursula/core/stream"
 )
 
 // isOld reports whether a node runs as the previous release: it supports a lower feature version.
@@ -48,7 +48,7 @@ func (o *operator) upgrade() error {
 		}
 	}
 	return o.Await(func(status admin.Status) (bool, string) {
-		return status.FeatureVersion == stream.Level, fmt.Sprint("the feature version is ", status.FeatureVersion)
+		return status.FeatureVersion == feature.Newest, fmt.Sprint("the feature version is ", status.FeatureVersion)
 	})
 }
 
@@ -73,7 +73,7 @@ func (o *operator) restartAs(s *Server, version uint64) (bool, error) {
 // isRaised reports whether a node's data directory records this build's feature version.
 func isRaised(s *Server) (bool, error) {
 	id, err := datadir.Inspect(s.FS(), s.Config.Data)
-	return id.FeatureVersion() == stream.Level, err
+	return id.FeatureVersion() == feature.Newest, err
 }
 
 func (o *operator) partlyRaised() bool {

@@ -15,6 +15,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/scrub"
 	"ursula/control/stores"
+	"ursula/core/base/feature"
 	"ursula/core/base/pacer"
 	"ursula/core/base/rpc"
 	"ursula/core/cold"
@@ -22,7 +23,6 @@ import (
 	"ursula/core/node"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/shrinkfs"
-	"ursula/core/stream"
 	"ursula/core/subscription"
 	"ursula/core/subscription/webhook"
 	"ursula/infra/natsd"
@@ -136,7 +136,7 @@ func (s *Server) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	traits := func() membership.Traits {
 		return membership.Traits{
 			Zone: c.Cluster.Zone, Store: s.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true,
-			Level: cmp.Or(s.env.FeatureVersion, stream.Level), Budget: s.memberBudget(),
+			Level: cmp.Or(s.env.FeatureVersion, feature.Newest), Budget: s.memberBudget(),
 		}
 	}
 	m := &member{id: c.Cluster.NodeID, log: s.log}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"ursula/core/base/ask"
+	"ursula/core/base/feature"
 	"ursula/core/base/rpc"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -122,7 +123,7 @@ func (r *Reporter) write(ctx context.Context, w *manifest.HeartbeatWriter, term 
 	groups := r.collect(ctx)
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	if w.Level = r.Level(); w.Level >= stream.ApplicationsLevel {
+	if w.Level = r.Level(); w.Level >= feature.Applications {
 		w.Buckets = r.Buckets()
 	}
 	return w.Write(ctx, term, groups, asked)

@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 
+	"ursula/core/base/feature"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 )
 
-// Cached is Of, and reports false if the result may lack a setting of stream.ApplicationsLevel: the node has just started, or
+// Cached is Of, and reports false if the result may lack a setting of feature.Applications: the node has just started, or
 // has not heard of the bucket yet.
 func (p *Policy) Cached(bucket string) (namespace.Settings, bool) {
 	known := p.known.Load().buckets
 	b, ok := known[bucket]
-	return b.Settings, ok || bucket == stream.DefaultBucket && known != nil || p.o.Groups.Level() < stream.ApplicationsLevel
+	return b.Settings, ok || bucket == stream.DefaultBucket && known != nil || p.o.Groups.Level() < feature.Applications
 }
 
 // Find returns the settings of a stream's bucket, for requests that must not miss them. It asks for them if they are not

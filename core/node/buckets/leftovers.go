@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/feature"
 	"ursula/core/node/fork"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -124,7 +125,7 @@ func (l Leftovers) expire(ctx context.Context, s stream.Info) error {
 
 // list returns the streams with which all groups answer a query.
 func (l Leftovers) list(ctx context.Context, query forward.List) (all []stream.Info, err error) {
-	if l.Groups.Level() < 2 {
+	if l.Groups.Level() < feature.Index {
 		return nil, nil
 	}
 	err = askAll(ctx, l.Groups, query, func(listed forward.Listed) error {

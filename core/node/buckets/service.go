@@ -11,6 +11,7 @@ import (
 	"context"
 	"sync"
 
+	"ursula/core/base/feature"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/store/namespace"
@@ -153,7 +154,7 @@ func (l Local) configureBuiltIn(ctx context.Context, patch []byte) (namespace.Se
 // supported reports whether all members count a bucket's usage and honour its settings. Release 0.2 does neither for
 // the built-in bucket.
 func (l Local) supported(name string) bool {
-	return name != stream.DefaultBucket || l.Groups.Level() >= 2
+	return name != stream.DefaultBucket || l.Groups.Level() >= feature.Index
 }
 
 // Usage implements Service.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"ursula/core/base/dirty"
+	"ursula/core/base/feature"
 	"ursula/core/base/keyed"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
@@ -127,7 +128,7 @@ func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, 
 	if err != nil {
 		return granted, replica.Unavailable(err)
 	}
-	if granted.Err == nil && f.Foreign(name) && max(g.Level(), d.o.Groups.Level()) >= 2 {
+	if granted.Err == nil && f.Foreign(name) && max(g.Level(), d.o.Groups.Level()) >= feature.Index {
 		if err := (copier{&d.o, g, name, f}).turn(ctx); err != nil {
 			return stream.Result{}, err
 		}

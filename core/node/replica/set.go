@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/trace"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
@@ -135,9 +136,9 @@ func (s *Set) Clustered() bool { return s.o.Plans != nil }
 // Level returns the highest feature version that all members support, at most that of this build.
 func (s *Set) Level() uint64 {
 	if s.o.Level != nil {
-		return min(s.o.Level(), stream.Level)
+		return min(s.o.Level(), feature.Newest)
 	}
-	return stream.Level
+	return feature.Newest
 }
 
 // Map returns the slot map by which requests are routed.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 	"ursula/core/cold/manifest"
 	"ursula/core/node/restore"
 	"ursula/core/storage/vfs/faultfs"
-	"ursula/core/stream"
 )
 
 func crc(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
@@ -42,7 +42,7 @@ func raiseFeatureVersion(t *testing.T, data []byte) []byte {
 	if !part {
 		root = document.Content
 	}
-	root["state"] = []byte{1, 7, 0, 0, 0, 6, 0, 0, 0, 0, 0, stream.Level + 1} // the counters
+	root["state"] = []byte{1, 7, 0, 0, 0, 6, 0, 0, 0, 0, 0, feature.Newest + 1} // the counters
 	content, err := json.Marshal(document.Content)
 	if err == nil {
 		data, err = json.Marshal(map[string]any{"version": 1, "checksum": crc(content), "content": json.RawMessage(content)})

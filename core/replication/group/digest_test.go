@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"weak"
 
+	"ursula/core/base/feature"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
@@ -31,7 +32,7 @@ func TestADigestReleasesItsBytesByTheNextEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stored lastData
 		r, data := group.NewReplica(0, slot.All(), &stored), strings.Repeat("x", 4<<20)
-		apply(t, r, stream.Command{Op: stream.OpUpgrade, FeatureVersion: stream.Level}, creation("v1/a"), addition("v1/a", data))
+		apply(t, r, stream.Command{Op: stream.OpUpgrade, FeatureVersion: feature.Newest}, creation("v1/a"), addition("v1/a", data))
 		var info stream.Info
 		r.View(func(m *stream.Machine) { info, _ = m.Stat("v1/a", 1) })
 		apply(t, r, stream.Command{Op: stream.OpDelete, Name: "v1/a"})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/iolock"
 	"ursula/core/stream"
 )
@@ -101,7 +102,7 @@ func (e *Engine) Unsaved() (rows int) {
 	e.snapshotTables.mu.Unlock()
 	e.replica.View(func(m *stream.Machine) {
 		m.EachTable(func(t stream.Table, n int) {
-			if m.Level() >= 2 && !slices.Contains(saved, t) {
+			if m.Level() >= feature.Index && !slices.Contains(saved, t) {
 				rows += n
 			}
 		})

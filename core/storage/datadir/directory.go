@@ -25,6 +25,7 @@ import (
 	"syscall"
 	"time"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/iolock"
 	"ursula/core/node/migrate"
 	"ursula/core/node/setup"
@@ -200,8 +201,8 @@ func (d *Directory) FeatureVersion() uint64 { return d.Identity().FeatureVersion
 // RecordFeatureVersion raises the directory's version, so that programs without support for the feature version refuse it.
 func (d *Directory) RecordFeatureVersion(version uint64) error {
 	switch {
-	case version > stream.Level:
-		return fmt.Errorf("the cluster has feature version %d, and this build supports %d: run the release of the other members", version, stream.Level)
+	case version > feature.Newest:
+		return fmt.Errorf("the cluster has feature version %d, and this build supports %d: run the release of the other members", version, feature.Newest)
 	case version+featureOffset <= migratedVersion:
 		return nil
 	}

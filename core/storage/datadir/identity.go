@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/formats"
 	"ursula/core/node/setup"
 	"ursula/core/storage/vfs"
@@ -28,7 +29,7 @@ const (
 	// Later versions record a feature version, which is lower by featureOffset. They add no field, because earlier
 	// releases would take its effect on the checksum for damage.
 	featureOffset = 2
-	newestVersion = stream.Level + featureOffset
+	newestVersion = feature.Newest + featureOffset
 )
 
 const maxIdentityBytes = 16 << 10

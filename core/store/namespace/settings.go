@@ -8,6 +8,7 @@ import (
 	"io"
 	"strconv"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 )
 
@@ -32,7 +33,7 @@ type Settings struct {
 // would drop them when it rewrites the bucket's entry.
 func (s Settings) Level() uint64 {
 	if s.MessageOffsets || s.CompactState || s.Yjs {
-		return stream.ApplicationsLevel
+		return feature.Applications
 	}
 	return 0
 }

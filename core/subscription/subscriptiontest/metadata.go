@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )
@@ -31,7 +32,7 @@ type record struct {
 
 // NewMetadata returns no metadata entries.
 func NewMetadata() *Metadata {
-	return &Metadata{term: 1, level: stream.Level, values: make(map[string]record), buckets: make(map[string]int64)}
+	return &Metadata{term: 1, level: feature.Newest, values: make(map[string]record), buckets: make(map[string]int64)}
 }
 
 // Get implements subscription.Metadata.

@@ -1,0 +1,50 @@
+// Package feature lists the feature versions, which the code also calls levels.
+//
+// A group's feature version selects the rules that its replicas apply. The cluster's is the highest that all members
+// support, and enables the features outside the state machine. Neither decreases: stream.OpUpgrade raises a group's
+// version once the cluster has reached a higher one.
+//
+// The numbers are stored, so a released version never changes its meaning. A new command, rule or stored format that a
+// member of the last release would misread needs a new version: add it at the end, and point Newest to it.
+package feature
+
+const (
+	// Initial has the rules of release 0.1. A group starts here, because its log may begin with commands of that
+	// release.
+	Initial = 0
+
+	// Extensions (release 0.2) adds buckets, snapshots, trims, attributes, transactions, record counts and digests.
+	Extensions = 1
+
+	// Index (release 0.3) adds:
+	//   - the index of idle streams, and local snapshots that name its tables;
+	//   - compressed cold objects;
+	//   - conditional writes, and producer sequence numbers that span several messages;
+	//   - copies of the bytes that forks inherit from another bucket, and quotas that count them;
+	//   - usage totals and settings of the built-in bucket;
+	//   - the refusal of a transaction that is only partly a duplicate;
+	//   - rpc.Sync, and queries for what deleted streams have left.
+	Index = 2
+
+	// Identity (release 0.4) adds:
+	//   - commands that name the identity of their stream;
+	//   - a separate limit and expiry for temporary producers;
+	//   - trims that erase the bytes that a digest buffers;
+	//   - the deletion of a pending fork;
+	//   - marks that replace a subscription's links to finished streams.
+	// From this version on, a node records the cluster's version in its data directory.
+	Identity = 3
+
+	// Applications (release 0.4) adds deep paths and subscriptions in every bucket, marked appends, folds, and the
+	// bucket settings that depend on them.
+	Applications = 4
+
+	// Recovery changes these rules:
+	//   - a stream that was too large to be folded can get a fold again;
+	//   - the links of subscriptions record skipped bytes;
+	//   - temporary producers outlive a jump of the clock.
+	Recovery = 5
+
+	// Newest is the highest feature version that this build supports.
+	Newest = Recovery
+)
