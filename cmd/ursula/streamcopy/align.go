@@ -62,7 +62,7 @@ func (t *transfer) passTrim(ctx context.Context, source state, n int64) (_ state
 			return source, 0, err
 		}
 		if n -= int64(len(page.Data)); n < 0 || len(page.Data) == 0 {
-			return source, 0, conflictf("the destination has trimmed other data than the source's")
+			return source, 0, unexplained.errorf("the destination has trimmed other data than the source's")
 		}
 		source.firstAt, source.first = page.Next, source.position(page.Next)
 		messages += int64(bytes.Count(page.Data, []byte{'\n'}))

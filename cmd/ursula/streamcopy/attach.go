@@ -127,10 +127,10 @@ func (t *transfer) attach(ctx context.Context, source, target state) error {
 		return err
 	}
 	if source.mediaType() != target.mediaType() {
-		return &conflict{reason: fmt.Sprintf("the destination exists with the content type %q, and the source has %q", target.ContentType, source.ContentType), content: true}
+		return differs.errorf("the destination exists with the content type %q, and the source has %q", target.ContentType, source.ContentType)
 	}
 	if want, got := source.expiry(), target.expiry(); want != got && (want != never || t.replaced == recreated) {
-		return &conflict{reason: fmt.Sprintf("the destination exists and expires %s, and the source %s", got, want), content: true}
+		return differs.errorf("the destination exists and expires %s, and the source %s", got, want)
 	} else if want != got { // the creator of the destination chose that
 		t.warnOnce("the source never expires, but the destination expires " + got)
 	}
@@ -164,15 +164,15 @@ func (t *transfer) startMirror(ctx context.Context, source, target state) error 
 		start = target.first
 	}
 	if start < target.first && t.origin.floor < target.first {
-		return conflictf("the destination is trimmed, and lacks data that the source retains: %s", retainLater)
+		return unexplained.errorf("the destination is trimmed, and lacks data that the source retains: %s", retainLater)
 	} else if start < max(target.first, a.floor) {
-		return conflictf("the destination lacks data that the source retains")
+		return unexplained.errorf("the destination lacks data that the source retains")
 	}
 	if start == 0 && source.needsSnapshot() && (target.tail == 0 || !target.conditional) || target.ursula && start > a.tail || a.unknown {
 		return t.bridge(ctx, source, target)
 	}
 	if start == a.tail && t.origin.end > 0 && start > a.end && !t.origin.covers(target) {
-		return conflictf("the destination has data that may not be the source's, and the source has trimmed all that could be compared")
+		return unexplained.errorf("the destination has data that may not be the source's, and the source has trimmed all that could be compared")
 	}
 	m := newMirror(t, target)
 	if !t.origin.covers(target) || t.replaced != "" { // otherwise the source may have hidden them from an earlier run
@@ -224,13 +224,13 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 			t.noteReplaced(restored)
 		}
 		if t.replaced != recreated && int64(shared.Position) < t.origin.fold {
-			return outdatedf("the destination begins with a fold of messages that the source may no longer have")
+			return outdated.errorf("the destination begins with a fold of messages that the source may no longer have")
 		}
 	}
 	if t.hasEarlierIdentity(source, target) {
 		t.rebuilt = t.rebuilt || source.incarnation == t.origin.incarnation
 		t.noteReplaced(recreated)
-		return outdatedf("the destination is a copy of an earlier stream of this name")
+		return outdated.errorf("the destination is a copy of an earlier stream of this name")
 	}
 	if err := t.checkGivenIdentity(source, target); err != nil {
 		return err
@@ -251,7 +251,7 @@ func (t *transfer) checkHistory(ctx context.Context, source, target state) error
 		same = (bytes.Equal(got, want) || string(got) == noAttributes) && (target.snapshotAt == "" || target.snapshotDigest == source.snapshotDigest)
 	}
 	if !same {
-		return outdatedf("the destination is a copy of an earlier stream of this name")
+		return outdated.errorf("the destination is a copy of an earlier stream of this name")
 	}
 	return nil
 }
@@ -263,11 +263,10 @@ func (t *transfer) lastShared(ctx context.Context, source state) (stream.Offset,
 	if source.conditional {
 		// The refusal of an offset beyond the tail names the last one that the earlier incarnation shares with this one.
 		_, err := t.from.Page(ctx, client.Offset(stream.Offset{Position: stream.MaxOffset, Incarnation: t.origin.incarnation}.String()), 1)
-		refused, ok := errors.AsType[*client.Error](err)
-		if !ok || refused.Code != "offset-gone" {
+		if !hasCode(err, "offset-gone") {
 			return stream.Offset{}, cmp.Or(err, errChanged)
 		}
-		shared = refused.Next
+		shared = refusalOf(err).Next
 	}
 	return source.parse(shared), nil
 }
@@ -316,9 +315,9 @@ func (t *transfer) guessShift(ctx context.Context, source, target state) (int64,
 		}
 	}
 	if target.first > 0 {
-		return 0, conflictf("the destination has other data than the source, or one of them has trimmed too much: %s", retainLater)
+		return 0, unexplained.errorf("the destination has other data than the source, or one of them has trimmed too much: %s", retainLater)
 	}
-	return 0, conflictf("the destination has other data than the source, or the source has trimmed all that could be compared")
+	return 0, unexplained.errorf("the destination has other data than the source, or the source has trimmed all that could be compared")
 }
 
 // bridge continues a destination that lacks data which the source has trimmed. It appends a filler in place of that data, so
@@ -328,13 +327,13 @@ func (t *transfer) bridge(ctx context.Context, source, target state) error {
 	case source.needsFold():
 		return lacksFold(target)
 	case source.snapshotAt == "":
-		return outdatedf("the source has trimmed data before it was copied, and has no snapshot in its place")
+		return outdated.errorf("the source has trimmed data before it was copied, and has no snapshot in its place")
 	case !target.conditional:
-		return unsupportedf("the source is trimmed and needs its snapshot, which takes Ursula 0.3 or later at the destination")
+		return unsupported.errorf("the source is trimmed and needs its snapshot, which takes Ursula 0.3 or later at the destination")
 	case target.tail > 0 && !t.origin.covers(target):
-		return conflictf("the source has trimmed data before it was copied, and the destination has data that may not be the source's")
+		return unexplained.errorf("the source has trimmed data before it was copied, and the destination has data that may not be the source's")
 	case target.Closed:
-		return outdatedf("the destination lacks data that the source has trimmed, and cannot be trimmed because it is closed")
+		return outdated.errorf("the destination lacks data that the source has trimmed, and cannot be trimmed because it is closed")
 	}
 	next := t.origin
 	next.adopt(source.incarnation, birthOf(t.sourceCreated))

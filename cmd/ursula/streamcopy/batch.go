@@ -133,9 +133,9 @@ func (b *batcher) stored(r batch) (plain, marked int64) {
 func (b *batcher) shrink(refused batch, refusal error, report reporter) error {
 	switch {
 	case refused.unit == oneMessage, refused.size == 1:
-		return unsupportedf("a message of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)
+		return unsupported.errorf("a message of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)
 	case refused.unit == oneAppend && b.document && !b.text && !b.json:
-		return unsupportedf("an append of %s is too large for the destination, and splitting it would change the parts of the bootstrap: %v",
+		return unsupported.errorf("an append of %s is too large for the destination, and splitting it would change the parts of the bootstrap: %v",
 			size(int64(refused.size)), refusal)
 	case refused.unit == oneFrame:
 		b.frames = frames{}

@@ -126,7 +126,6 @@ func (c checkpoints) read(ctx context.Context, s *client.Stream, target state) (
 func readCheckpoint(ctx context.Context, s *client.Stream, target state, id string) (origin, error) {
 	for q := (client.Sequence{Producer: id, First: 1, Last: 1}); ; {
 		receipt, err := s.AppendOnce(ctx, q, target.ContentType, []byte("0"))
-		refused, _ := errors.AsType[*client.Error](err)
 		switch {
 		case err == nil && receipt.Duplicate:
 			end := target.position(receipt.Next)
@@ -138,7 +137,7 @@ func readCheckpoint(ctx context.Context, s *client.Stream, target state, id stri
 		case err == nil:
 			return origin{}, fmt.Errorf("%w: %s has accepted an append out of sequence", client.ErrProtocol, s.URL())
 		case errors.Is(err, client.ErrFenced):
-			epoch, _ := strconv.ParseUint(refused.Epoch, 10, 64)
+			epoch, _ := strconv.ParseUint(refusalOf(err).Epoch, 10, 64)
 			if epoch <= q.Epoch {
 				return origin{}, fmt.Errorf("%w: %w", client.ErrProtocol, err)
 			}

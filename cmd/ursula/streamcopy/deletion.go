@@ -54,7 +54,7 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source state) error
 	if err != nil {
 		return err
 	}
-	if now.incarnation != source.incarnation || c.ahead && now.version() != source.version() {
+	if now.incarnation != source.incarnation || (c.kind == ahead || c.kind == longer) && now.version() != source.version() {
 		return errChanged
 	}
 	t.mirror = nil
@@ -75,14 +75,14 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source state) error
 	if o := t.origin; o.floor != known.floor || o.fold != known.fold || o.partial && o.end != known.end { // by another run
 		return errChanged
 	}
-	switch own := c.content && t.origin.covers(target); {
+	switch own := (c.kind == differs || c.kind == longer) && t.origin.covers(target); {
 	case own && !source.ursula && t.start != client.Start && t.start != "":
-		c = outdatedf("the source is trimmed, and its offsets do not show where the copy continues")
+		c = outdated.errorf("the source is trimmed, and its offsets do not show where the copy continues")
 	case own && !source.conditional:
 		t.noteReplaced(recreated)
 	}
 	switch {
-	case c.outdated || t.replaced != "":
+	case c.kind == outdated || t.replaced != "":
 		var obstacle string
 		afterRestore := source.incarnation >= t.origin.incarnation+restoreGap // which lowers the usage
 		if obstacle, err = t.removeIfSafe(ctx, target, t.replaced == recreated && !afterRestore); err != nil {
@@ -94,7 +94,7 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source state) error
 			return errChanged
 		}
 		err = fmt.Errorf("%w; the copy stays: %s", c, obstacle)
-	case c.unsupported:
+	case c.kind == unsupported:
 		err = c
 	default:
 		err = fmt.Errorf("%w; delete the destination to start again", c)

@@ -67,7 +67,7 @@ func (j *Job) watch(ctx context.Context) {
 	for retry := (backoff.Backoff{}); err == nil; err = backoff.Sleep(ctx, retry.Next()) {
 		err = j.watchOnce(ctx, list, retry.Reset)
 		j.schedule.setWatching(false)
-		if !isTemporary(err) && !hasStatus(err, http.StatusUnauthorized) && !hasStatus(err, http.StatusForbidden) {
+		if !isTemporary(err) && !hasStatus(err, http.StatusUnauthorized, http.StatusForbidden) {
 			return
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"ursula/core/client"
 )
@@ -34,34 +35,29 @@ func (unconfirmed) Unwrap() error { return errChanged }
 
 // conflict is a difference between the streams that no append resolves. It is not examined again until one of them changes.
 type conflict struct {
+	kind   conflictKind
 	reason string
-	// outdated says that a new copy would resolve the conflict, which the source has caused.
-	outdated bool
-	// unsupported says that a server's limit is the cause, so a new copy would fail as well.
-	unsupported bool
-	// content says that the data differs. If all of the destination's came from the source, the source was replaced.
-	content bool
-	// ahead says that the destination is further than the source was. Another run may have seen a newer source.
-	ahead bool
 }
 
 func (c *conflict) Error() string { return c.reason }
 
-func conflictf(format string, args ...any) *conflict {
-	return &conflict{reason: fmt.Sprintf(format, args...)}
+// conflictKind says who has caused a conflict, as far as that is known.
+type conflictKind int
+
+const (
+	unexplained conflictKind = iota
+	outdated                 // the source, so a new copy would resolve it
+	unsupported              // a server's limit, so a new copy would fail as well
+	differs                  // the data differs. If all of the destination's came from the source, the source was replaced
+	ahead                    // the destination is further than the source was. Another run may have seen a newer source
+	longer                   // the destination has more data, so it differs and is ahead
+)
+
+func (k conflictKind) errorf(format string, args ...any) *conflict {
+	return &conflict{k, fmt.Sprintf(format, args...)}
 }
 
-func outdatedf(format string, args ...any) *conflict {
-	return &conflict{reason: fmt.Sprintf(format, args...), outdated: true}
-}
-
-func unsupportedf(format string, args ...any) *conflict {
-	return &conflict{reason: fmt.Sprintf(format, args...), unsupported: true}
-}
-
-func differsAt(position int64) *conflict {
-	return &conflict{reason: fmt.Sprintf("after %d bytes, the destination has other data than the source", position), content: true}
-}
+const differsAt = "after %d bytes, the destination has other data than the source"
 
 // failure is an error that an immediate retry does not fix.
 type failure struct{ error }
@@ -70,15 +66,22 @@ func (f failure) Unwrap() error { return f.error }
 
 func failuref(format string, args ...any) error { return failure{fmt.Errorf(format, args...)} }
 
-func hasStatus(err error, status int) bool {
-	refused, ok := errors.AsType[*client.Error](err)
-	return ok && refused.Status == status
+// is reports whether an error wraps one of type E.
+func is[E error](err error) bool { return errors.As(err, new(E)) }
+
+// refusalOf returns the server's refusal in an error, or the zero value.
+func refusalOf(err error) client.Error {
+	if refused, ok := errors.AsType[*client.Error](err); ok {
+		return *refused
+	}
+	return client.Error{}
 }
 
-func hasCode(err error, code string) bool {
-	refused, ok := errors.AsType[*client.Error](err)
-	return ok && refused.Code == code
+func hasStatus(err error, statuses ...int) bool {
+	return slices.Contains(statuses, refusalOf(err).Status)
 }
+
+func hasCode(err error, code string) bool { return refusalOf(err).Code == code }
 
 // isMissing reports whether a server denies that a stream or an offset exists.
 func isMissing(err error) bool {
@@ -87,19 +90,15 @@ func isMissing(err error) bool {
 
 // isInvalidated reports whether an offset that was valid no longer is.
 func isInvalidated(err error) bool {
-	refused, ok := errors.AsType[*client.Error](err)
 	return errors.Is(err, client.ErrGone) || errors.Is(err, client.ErrRewound) || errors.Is(err, errOvertaken) ||
-		ok && refused.Op == "read" && refused.Status == http.StatusBadRequest
+		refusalOf(err).Op == "read" && hasStatus(err, http.StatusBadRequest)
 }
 
 // isTemporary reports whether an error may pass without anybody's action.
 func isTemporary(err error) bool {
-	if refused, ok := errors.AsType[*client.Error](err); ok {
-		return refused.Status == http.StatusRequestTimeout || refused.Status == http.StatusTooManyRequests ||
-			refused.Status >= 500 && refused.Status != http.StatusNotImplemented
+	if status := refusalOf(err).Status; status != 0 {
+		return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500 && status != http.StatusNotImplemented
 	}
-	_, conflicts := errors.AsType[*conflict](err)
-	_, failed := errors.AsType[failure](err)
 	broken := errors.Is(err, client.ErrProtocol) && !errors.Is(err, client.ErrUnconfirmed)
-	return err != nil && !conflicts && !failed && !broken && !errors.Is(err, client.ErrTooLarge)
+	return err != nil && !is[*conflict](err) && !is[failure](err) && !broken && !errors.Is(err, client.ErrTooLarge)
 }

@@ -16,9 +16,9 @@ const foldReplaced = "the destination has only a part of a fold, and the source'
 // be added to a destination that has rows.
 func lacksFold(target state) *conflict {
 	if !target.conditional {
-		return unsupportedf("the source is trimmed and needs its fold, which takes Ursula 0.3 or later at the destination")
+		return unsupported.errorf("the source is trimmed and needs its fold, which takes Ursula 0.3 or later at the destination")
 	}
-	return outdatedf("the source is compacted and has trimmed messages that were not copied, so the copy would lack rows or keep deleted ones")
+	return outdated.errorf("the source is compacted and has trimmed messages that were not copied, so the copy would lack rows or keep deleted ones")
 }
 
 // fold is the content that a compacted source has in place of its first messages.
@@ -85,7 +85,7 @@ func (t *transfer) readFold(ctx context.Context, source state) (fold, error) {
 // destination allows that.
 func (t *transfer) copyFold(ctx context.Context, source, target state) error {
 	if !source.needsFold() || target.first > 0 {
-		return outdatedf("%s", foldReplaced)
+		return outdated.errorf("%s", foldReplaced)
 	}
 	f, err := t.readFold(ctx, source)
 	if err != nil {
@@ -99,8 +99,8 @@ func (t *transfer) copyFold(ctx context.Context, source, target state) error {
 	m.ofFold, m.knowsJoins, m.count, m.cuts, m.owned = true, true, 1, cuts{0, size}, f.owned
 	m.observe(target)
 	err = m.write(ctx, f.data)
-	if c, ok := errors.AsType[*conflict](err); t.origin.partial && (ok && c.content || err == nil && m.appendedAt == "") {
-		return outdatedf("%s", foldReplaced)
+	if c, ok := errors.AsType[*conflict](err); t.origin.partial && (ok && c.kind == differs || err == nil && m.appendedAt == "") {
+		return outdated.errorf("%s", foldReplaced)
 	}
 	return cmp.Or(err, errChanged) // the next attach finds the fold's checkpoint, and verifies it
 }
@@ -130,7 +130,7 @@ func (t *transfer) verifyFold(ctx context.Context, source, target state) error {
 	got := f.cut(min(want.size, int64(len(f.data)))).sum(want.at)
 	if got.data != want.data || got.owned != want.owned && !got.hidden && !want.hidden {
 		t.origin.made = false // somebody else has written to it
-		return conflictf("verify: the destination has another fold than the source had")
+		return unexplained.errorf("verify: the destination has another fold than the source had")
 	}
 	want.verified = true
 	return nil
@@ -143,7 +143,7 @@ func (t *transfer) afterFold(ctx context.Context, source, target state) (_ state
 		return source, err
 	}
 	if source.tail < t.origin.fold {
-		return source, &conflict{reason: "the destination begins with a fold of more data than the source has", ahead: true}
+		return source, ahead.errorf("the destination begins with a fold of more data than the source has")
 	}
 	source.firstAt, err = source.offsetAt(ctx, t.from, t.origin.fold)
 	source.first = t.origin.fold
@@ -153,7 +153,7 @@ func (t *transfer) afterFold(ctx context.Context, source, target state) (_ state
 // checkRows fails if the source has rows in its fold that the destination has trimmed.
 func checkRows(source, target state) error {
 	if source.needsFold() && target.first > 0 && !target.folded {
-		return conflictf("the destination is trimmed and not compacted, so it lacks rows: its bucket needs compact_state, or else %s", retainLater)
+		return unexplained.errorf("the destination is trimmed and not compacted, so it lacks rows: its bucket needs compact_state, or else %s", retainLater)
 	}
 	return nil
 }

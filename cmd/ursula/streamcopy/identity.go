@@ -107,7 +107,7 @@ func (t *transfer) noteIdentity(source, target state) {
 // earlier source. It may be the copy of that source although no checkpoint says who created it.
 func (t *transfer) checkGivenIdentity(source, target state) error {
 	if source.Identity != "" && source.Identity != target.Identity && (target.isEmpty() || t.replaced == recreated) && t.hasGivenIdentity(target) {
-		return conflictf("the destination has the identity of another stream, such as an earlier source of this name")
+		return unexplained.errorf("the destination has the identity of another stream, such as an earlier source of this name")
 	}
 	return nil
 }

@@ -160,8 +160,8 @@ func (l listing) native(ctx context.Context) iter.Seq2[listed, error] {
 
 // isUnsupported reports whether an error of native says that the server has no listings.
 func isUnsupported(err error) bool {
-	return hasStatus(err, http.StatusNotFound) && !hasCode(err, bucketNotFound) || hasStatus(err, http.StatusBadRequest) ||
-		hasStatus(err, http.StatusMethodNotAllowed) || hasStatus(err, http.StatusNotImplemented)
+	return hasStatus(err, http.StatusNotFound) && !hasCode(err, bucketNotFound) ||
+		hasStatus(err, http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusNotImplemented)
 }
 
 const bucketNotFound = "bucket-not-found"

@@ -124,7 +124,7 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 		if n == 0 {
 			n, err = m.append(ctx, data)
 		} else if !bytes.Equal(data[:n], m.ahead[:n]) {
-			return differsAt(m.position)
+			return differs.errorf(differsAt, m.position)
 		} else if m.ahead = m.ahead[n:]; len(m.ahead) == 0 {
 			m.ahead = nil // frees the page
 		}
@@ -134,7 +134,7 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 		if err != nil && overtaken(err) && refusals < 2 {
 			continue
 		} else if errors.Is(err, client.ErrClosed) {
-			return conflictf("the destination is closed, and the source has more data")
+			return unexplained.errorf("the destination is closed, and the source has more data")
 		} else if err != nil {
 			return err
 		}
@@ -238,7 +238,7 @@ func (m *mirror) checkSplit(ctx context.Context, refused batch, refusal error) e
 	closure := client.AppendOptions{ContentType: m.target.ContentType, Close: true}
 	_, err := m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: closure, ETag: m.etag, Sequence: &q})
 	if err == nil {
-		return unsupportedf("a Yjs update of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)
+		return unsupported.errorf("a Yjs update of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)
 	} else if hasStatus(err, http.StatusConflict) {
 		return nil
 	}
@@ -317,20 +317,18 @@ func (m *mirror) verify(ctx context.Context) error {
 		return err
 	}
 	if len(m.ahead) > 0 {
-		c := differsAt(m.position)
-		c.ahead = true
-		return c
+		return longer.errorf(differsAt, m.position)
 	}
 	if err := m.readBack(ctx); err != nil {
 		return err
 	}
 	if !bytes.Equal(m.read.Sum(nil), m.written.Sum(nil)) {
 		m.origin.made = false // somebody else has written to it
-		return conflictf("verify: the destination returns other data than it was sent")
+		return unexplained.errorf("verify: the destination returns other data than it was sent")
 	}
 	if m.own.differs() {
 		m.origin.made = false
-		return conflictf("verify: the destination has other values of headers.offset than the source")
+		return unexplained.errorf("verify: the destination has other values of headers.offset than the source")
 	}
 	m.origin.adopt(m.source, m.birth)
 	m.extendOrigin()

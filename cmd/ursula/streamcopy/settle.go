@@ -30,7 +30,7 @@ func (t *transfer) settle(ctx context.Context, source, target state, attributes 
 		}
 		return t.confirmClosure(ctx)
 	case !t.closed && target.Closed:
-		return &conflict{reason: "the destination is closed, and the source is open", ahead: true}
+		return ahead.errorf("the destination is closed, and the source is open")
 	}
 	return nil
 }
@@ -40,7 +40,7 @@ func (t *transfer) settle(ctx context.Context, source, target state, attributes 
 func (t *transfer) confirmClosure(ctx context.Context) error {
 	closed := func(now state) bool { return now.Closed }
 	err := t.confirm(ctx, "the closure", closed)
-	if _, ignored := errors.AsType[unconfirmed](err); !ignored || !t.mirror.mayBeDocument() {
+	if !is[unconfirmed](err) || !t.mirror.mayBeDocument() {
 		return err
 	}
 	if err := t.mirror.closeWith(ctx, nil); err != nil {
@@ -77,9 +77,9 @@ func (t *transfer) copySnapshot(ctx context.Context, source state) error {
 	m := t.mirror
 	switch {
 	case source.snapshotAt == "" && m.target.first < t.origin.floor:
-		return outdatedf("the destination has a gap, and the source has no snapshot in its place")
+		return outdated.errorf("the destination has a gap, and the source has no snapshot in its place")
 	case source.snapshotAt == "" && m.target.snapshotAt != "" && t.replaced != "" && source.ursula:
-		return outdatedf("the destination has a snapshot that the source no longer has")
+		return outdated.errorf("the destination has a snapshot that the source no longer has")
 	case source.snapshotAt == "":
 		return nil
 	case !source.ursula:
@@ -89,7 +89,7 @@ func (t *transfer) copySnapshot(ctx context.Context, source state) error {
 		t.warnOnce("the snapshot was not copied: the destination has a fold in place of the messages after it")
 		return nil
 	case !m.target.ursula && t.late:
-		return unsupportedf("the source is trimmed and needs its snapshot, and the destination's server has none")
+		return unsupported.errorf("the source is trimmed and needs its snapshot, and the destination's server has none")
 	case !m.target.ursula:
 		t.warnOnce("the snapshot was not copied: the destination's server has none")
 		return nil
@@ -126,7 +126,7 @@ func (t *transfer) locate(ctx context.Context, source, target state, stored int6
 func (t *transfer) publish(ctx context.Context, source, target state, position int64) error {
 	both := source.history() + " " + target.history()
 	if target.snapshotAt != "" && target.snapshot >= position {
-		return &conflict{reason: "the destination has another snapshot, which is not older than the source's", ahead: true}
+		return ahead.errorf("the destination has another snapshot, which is not older than the source's")
 	}
 	if t.snapshotRefused.while == both {
 		return t.snapshotRefused.err
@@ -149,7 +149,7 @@ func (t *transfer) publish(ctx context.Context, source, target state, position i
 	case errors.Is(err, client.ErrConflict):
 		return fmt.Errorf("%w: %w", errChanged, err)
 	case hasCode(err, "invalid-offset") && t.mayDelete && t.origin.made:
-		return outdatedf("the source's snapshot lies inside appends that were joined")
+		return outdated.errorf("the source's snapshot lies inside appends that were joined")
 	case hasCode(err, "invalid-offset"):
 		err = failuref("%w, but not the snapshot, which lies inside appends that were joined; delete the destination to start again", errIncomplete)
 	case hasStatus(err, http.StatusRequestEntityTooLarge):

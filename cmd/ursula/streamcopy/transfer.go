@@ -93,8 +93,7 @@ func (t *transfer) reconcile(ctx context.Context, d depth) (err error) {
 			return nil
 		}
 		t.settled = ""
-		_, failed := errors.AsType[failure](err)
-		if !failed && isInvalidated(err) {
+		if failed := is[failure](err); !failed && isInvalidated(err) {
 			t.mirror = nil
 		} else if !errors.Is(err, errChanged) && (failed || !errors.Is(err, client.ErrNotFound)) {
 			break
@@ -106,8 +105,7 @@ func (t *transfer) reconcile(ctx context.Context, d depth) (err error) {
 // needsAction reports whether waiting does not help after an error of reconcile. A refusal of a stream whose copy has begun does
 // not count, because permissions and quotas come back.
 func (t *transfer) needsAction(err error) bool {
-	_, conflicts := errors.AsType[*conflict](err)
-	return !isTemporary(err) && (conflicts || errors.Is(err, errStays) || errors.Is(err, errIncomplete) && t.closed || !t.begun)
+	return !isTemporary(err) && (is[*conflict](err) || errors.Is(err, errStays) || errors.Is(err, errIncomplete) && t.closed || !t.begun)
 }
 
 func (t *transfer) step(ctx context.Context, d depth) error {
@@ -236,9 +234,9 @@ func (t *transfer) catchUp(ctx context.Context, source state) error {
 	var rest []byte // the beginning of an append that continues in the next page
 	for from := t.point; ; {
 		page, err := readAppends(ctx, t.from, source, from.at)
-		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) && t.at == client.Start && refused.Next != "" {
+		if refused := refusalOf(err); errors.Is(err, client.ErrGone) && t.at == client.Start && refused.Next != "" {
 			if source.snapshotAt != "" {
-				return unsupportedf("the source is trimmed and needs its snapshot, which takes Ursula 0.3 or later at the source")
+				return unsupported.errorf("the source is trimmed and needs its snapshot, which takes Ursula 0.3 or later at the source")
 			}
 			t.start, t.at = refused.Next, refused.Next
 			t.noteTrimmed(refused.Next)
@@ -293,7 +291,7 @@ func (t *transfer) reread(ctx context.Context, source state) error {
 	sum, left := sha256.New(), t.position
 	for at := t.start; ; {
 		page, err := readContent(ctx, t.from, source, at, pageBytes)
-		if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) && refused.Next != "" {
+		if refused := refusalOf(err); errors.Is(err, client.ErrGone) && refused.Next != "" {
 			t.report.note(trimmed, "the data before offset %s was not compared again", refused.Next)
 			return nil
 		}
@@ -307,7 +305,7 @@ func (t *transfer) reread(ctx context.Context, source state) error {
 		}
 	}
 	if !bytes.Equal(sum.Sum(nil), t.mirror.written.Sum(nil)) {
-		return &conflict{reason: "the destination has other data than the source", content: true}
+		return differs.errorf("the destination has other data than the source")
 	}
 	return nil
 }
