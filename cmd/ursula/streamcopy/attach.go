@@ -78,7 +78,7 @@ func (t *transfer) create(ctx context.Context, source state) (state, error) {
 			t.report.warn("the destination was deleted or has expired, and is copied again")
 		}
 		t.forgetDestination()
-		t.createdAt, t.era = info.Next, t.continuity.era()
+		t.createdAt, t.era = info.Next, t.continuity.era.Load()
 	}
 	target, err := inspect(ctx, t.to)
 	if err == nil {

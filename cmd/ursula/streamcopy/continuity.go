@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"ursula/core/client"
 )
@@ -15,12 +16,10 @@ import (
 // written to it. Its methods may be called concurrently.
 type continuity struct {
 	source *Location
+	era    atomic.Int64 // grows when the bucket turns out to be emptied, restored or created again
 
 	reading sync.Mutex // keeps readings in order
 	last    usage
-
-	mu     sync.Mutex
-	breaks int // how often a reading has contradicted the one before
 }
 
 // usage is a reading of a bucket.
@@ -28,13 +27,6 @@ type usage struct {
 	known            bool
 	missing          bool // the bucket does not exist
 	created, written int64
-}
-
-// era changes when the bucket turns out to be emptied, restored or created again.
-func (c *continuity) era() int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.breaks
 }
 
 // read takes a reading. It is not known if the source has never shown one.
@@ -48,9 +40,7 @@ func (c *continuity) read(ctx context.Context) (usage, error) {
 	case err != nil:
 		return usage{}, nil
 	case c.last.known && (now.missing != c.last.missing || now.created != c.last.created || now.written < c.last.written):
-		c.mu.Lock()
-		c.breaks++
-		c.mu.Unlock()
+		c.era.Add(1)
 	}
 	c.last = now
 	return now, nil
@@ -90,7 +80,7 @@ func (t *transfer) sourceLostData(ctx context.Context, target state) (bool, erro
 	case !now.known:
 		t.report.warnAll("the source does not show its bucket's usage, so --delete cannot tell a deletion from a loss of all its data")
 		return false, nil
-	case now.missing || t.continuity.era() != t.era || now.written < t.origin.end+t.origin.shift:
+	case now.missing || t.continuity.era.Load() != t.era || now.written < t.origin.end+t.origin.shift:
 		return true, nil
 	case now.created == 0: // the built-in bucket
 		return false, nil

@@ -1,6 +1,7 @@
 package streamcopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,6 @@ import (
 
 	"ursula/core/base/backoff"
 )
-
-// orphanBatch is how many names findOrphans keeps in memory.
-const orphanBatch = 1000
 
 // each calls visit for the streams that the job is about, until it fails.
 func (j *Job) each(ctx context.Context, visit func(listed) error) error {
@@ -102,51 +100,30 @@ func (j *Job) findOrphans(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var names []string
-	foreign := 0
-	check := func() error {
-		n, err := j.addCopies(ctx, names)
-		names, foreign = names[:0], foreign+n
-		return err
-	}
-	err = subtract(copies.native(ctx), sources.streams(ctx), func(name string) error {
-		if names = append(names, name); len(names) < orphanBatch {
-			return nil
-		}
-		return check()
-	})
-	if err == nil {
-		err = check()
-	}
-	switch {
-	case err != nil && (j.Delete || isTemporary(err) || errors.Is(err, errTooMany)):
-		return fmt.Errorf("look for copies whose sources were deleted: %w", err)
-	case err != nil:
-		j.summary.say("sources that were deleted before this run are not reported: %v", err)
-	case j.Delete && foreign > 0:
-		j.summary.say("%d streams of the destination have no source, and stay: this copy is not known to have created them", foreign)
-	}
-	j.scanned = true
-	return nil
-}
-
-// addCopies adds the streams with a checkpoint to the schedule, and returns the number of the others.
-func (j *Job) addCopies(ctx context.Context, names []string) (foreign int, err error) {
 	checks, ctx := errgroup.WithContext(ctx)
 	checks.SetLimit(j.atOnce)
-	var others atomic.Int64
-	for _, name := range names {
+	var foreign atomic.Int64
+	err = subtract(copies.native(ctx), sources.streams(ctx), func(name string) {
 		checks.Go(func() error {
 			copied, err := j.isCopy(ctx, name)
 			if copied {
 				return j.schedule.add(name)
 			}
-			others.Add(1)
+			foreign.Add(1)
 			return err
 		})
+	})
+	err = cmp.Or(checks.Wait(), err)
+	switch {
+	case err != nil && (j.Delete || isTemporary(err) || errors.Is(err, errTooMany)):
+		return fmt.Errorf("look for copies whose sources were deleted: %w", err)
+	case err != nil:
+		j.summary.say("sources that were deleted before this run are not reported: %v", err)
+	case j.Delete && foreign.Load() > 0:
+		j.summary.say("%d streams of the destination have no source, and stay: this copy is not known to have created them", foreign.Load())
 	}
-	err = checks.Wait()
-	return int(others.Load()), err
+	j.scanned = true
+	return nil
 }
 
 // isCopy reports whether a stream of the destination has a checkpoint of its source.
@@ -166,7 +143,7 @@ func (j *Job) isCopy(ctx context.Context, name string) (bool, error) {
 }
 
 // subtract calls visit for the copies that are not among the sources. Both are sorted by their decoded names.
-func subtract(copies, sources iter.Seq2[listed, error], visit func(name string) error) error {
+func subtract(copies, sources iter.Seq2[listed, error], visit func(name string)) error {
 	next, stop := iter.Pull2(sources)
 	defer stop()
 	source, more, begun := listed{}, true, false
@@ -182,11 +159,8 @@ func subtract(copies, sources iter.Seq2[listed, error], visit func(name string) 
 		if err != nil {
 			return err
 		}
-		if more && decode(source.name) == decode(c.name) {
-			continue
-		}
-		if err := visit(c.name); err != nil {
-			return err
+		if !more || decode(source.name) != decode(c.name) {
+			visit(c.name)
 		}
 	}
 	return nil

@@ -47,7 +47,7 @@ type transfer struct {
 	inherited     bool          // it has the identity that the source once had
 	foldRead      foldSum       // of the fold with which it should begin
 	alike         bool          // it may be the source itself
-	era           int           // of the source's bucket, when the destination was created or last matched
+	era           int64         // of the source's bucket, when the destination was created or last matched
 	origin        origin
 	attributes    [][sha256.Size]byte // hashes of those that it may have from the source
 	renewAt       time.Time           // when its TTL has to be renewed; zero without one
@@ -109,7 +109,7 @@ func (t *transfer) needsAction(err error) bool {
 }
 
 func (t *transfer) step(ctx context.Context, d depth) error {
-	era := t.continuity.era()
+	era := t.continuity.era.Load()
 	source, err := inspect(ctx, t.from)
 	switch {
 	case isMissing(err) && t.blocked.while == whileDeleted && d != final:
