@@ -28,7 +28,7 @@ type batcher struct {
 	tooLarge int // size of the smallest append that the server has refused; 0 if there is none
 }
 
-func newBatcher(target state) batcher {
+func newBatcher(target head) batcher {
 	b := batcher{json: client.IsJSON(target.ContentType), text: strings.HasPrefix(target.mediaType(), "text/"), count: 1, limit: batchBytes}
 	b.frames = frames{active: namespace.IsDocument(target.ContentType), scanned: target.first}
 	if target.conditional { // several appends have no producer, so only their condition prevents a repeat
@@ -130,7 +130,7 @@ func (b *batcher) stored(r batch) (plain, marked int64) {
 }
 
 // shrink makes the next request smaller than one that the server has refused, if that keeps the meaning of the content.
-func (b *batcher) shrink(refused batch, refusal error, report reporter) error {
+func (b *batcher) shrink(refused batch, refusal error, report *reporter) error {
 	switch {
 	case refused.unit == oneMessage, refused.size == 1:
 		return unsupported.errorf("a message of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)

@@ -67,7 +67,7 @@ func (o *origin) adopt(incarnation, birth uint64) {
 }
 
 // covers reports whether all data of the destination came from the source.
-func (o origin) covers(target state) bool {
+func (o origin) covers(target head) bool {
 	return o.endAt != "" && target.Next == o.endAt || o.reached != "" && target.Next == o.reached ||
 		target.tail > 0 && slices.Contains(o.sent[:], target.tail)
 }
@@ -97,15 +97,15 @@ func (o origin) sequence(id string, position int64) client.Sequence {
 }
 
 // read returns the newest checkpoint, or the zero origin.
-func (c checkpoints) read(ctx context.Context, s *client.Stream, target state) (origin, error) {
-	data, err := readCheckpoint(ctx, s, target, c.data)
+func (c checkpoints) read(ctx context.Context, target head) (origin, error) {
+	data, err := readCheckpoint(ctx, target, c.data)
 	if err != nil {
 		return origin{}, err
 	}
-	filler, err := readCheckpoint(ctx, s, target, c.filler)
+	filler, err := readCheckpoint(ctx, target, c.filler)
 	var fold origin
 	if err == nil && target.uneven() {
-		fold, err = readCheckpoint(ctx, s, target, c.fold)
+		fold, err = readCheckpoint(ctx, target, c.fold)
 	}
 	newest := data
 	for _, o := range []origin{filler, fold} {
@@ -114,7 +114,7 @@ func (c checkpoints) read(ctx context.Context, s *client.Stream, target state) (
 		}
 	}
 	if err == nil && target.uneven() && newest.endAt == "" {
-		newest, err = readCheckpoint(ctx, s, target, c.part)
+		newest, err = readCheckpoint(ctx, target, c.part)
 		newest.partial = newest.end > 0
 	}
 	newest.floor, newest.fold, newest.epoch = filler.end, fold.end+fold.shift, data.epoch
@@ -123,9 +123,9 @@ func (c checkpoints) read(ctx context.Context, s *client.Stream, target state) (
 
 // readCheckpoint sends appends with sequence number 1, which the server cannot accept: an unknown producer begins at 0, and a
 // known one is past 1. The refusal of a stale epoch has the current one, and a duplicate in that epoch gets the rest.
-func readCheckpoint(ctx context.Context, s *client.Stream, target state, id string) (origin, error) {
+func readCheckpoint(ctx context.Context, target head, id string) (origin, error) {
 	for q := (client.Sequence{Producer: id, First: 1, Last: 1}); ; {
-		receipt, err := s.AppendOnce(ctx, q, target.ContentType, []byte("0"))
+		receipt, err := target.of.AppendOnce(ctx, q, target.ContentType, []byte("0"))
 		switch {
 		case err == nil && receipt.Duplicate:
 			end := target.position(receipt.Next)
@@ -135,7 +135,7 @@ func readCheckpoint(ctx context.Context, s *client.Stream, target state, id stri
 				shift: int64(q.Epoch/2) - end, end: end, endAt: receipt.Next, epoch: q.Epoch,
 			}, nil
 		case err == nil:
-			return origin{}, fmt.Errorf("%w: %s has accepted an append out of sequence", client.ErrProtocol, s.URL())
+			return origin{}, fmt.Errorf("%w: %s has accepted an append out of sequence", client.ErrProtocol, target.of.URL())
 		case errors.Is(err, client.ErrFenced):
 			epoch, _ := strconv.ParseUint(refusalOf(err).Epoch, 10, 64)
 			if epoch <= q.Epoch {
@@ -151,8 +151,8 @@ func readCheckpoint(ctx context.Context, s *client.Stream, target state, id stri
 }
 
 // hasPlainProducer reports whether release 0.3 has copied to an open stream. Neither kind of refusal stores anything.
-func hasPlainProducer(ctx context.Context, s *client.Stream, target state) (bool, error) {
-	_, err := s.AppendOnce(ctx, client.Sequence{Producer: producer, Epoch: 1<<53 - 1, First: 1, Last: 1}, target.ContentType, []byte("0"))
+func hasPlainProducer(ctx context.Context, target head) (bool, error) {
+	_, err := target.of.AppendOnce(ctx, client.Sequence{Producer: producer, Epoch: 1<<53 - 1, First: 1, Last: 1}, target.ContentType, []byte("0"))
 	if isTemporary(err) {
 		return false, err
 	}

@@ -33,11 +33,14 @@ type stateMessage struct {
 	original   []byte // the message with that offset
 }
 
-// readContent reads a page of a stream that has a state.
-func readContent(ctx context.Context, from *client.Stream, s state, at client.Offset, maxBytes int64) (content, error) {
-	page, err := readWritten(ctx, from, at, maxBytes)
+// isLast reports whether the page reaches the stream's tail.
+func (c *content) isLast() bool { return c.UpToDate || c.Closed }
+
+// read reads a page of the stream.
+func (h head) read(ctx context.Context, at client.Offset, maxBytes int64) (content, error) {
+	page, err := h.of.readWritten(ctx, at, maxBytes)
 	c := content{Batch: page, served: len(page.Data)}
-	if err != nil || !client.IsJSON(s.ContentType) {
+	if err != nil || !client.IsJSON(h.ContentType) {
 		return c, err
 	}
 	messages, err := client.Messages(page.Data)
@@ -48,15 +51,15 @@ func readContent(ctx context.Context, from *client.Stream, s state, at client.Of
 		err = errors.Join(err, json.Compact(&compact, m))
 		c.add(append(m[:0], compact.Bytes()...))
 	}
-	c.added = page.Offsets || !s.ursula && c.showsEnds(at)
+	c.added = page.Offsets || !h.ursula && c.showsEnds(at)
 	return c, err
 }
 
 // readWritten reads a page that has only what was appended.
-func readWritten(ctx context.Context, from *client.Stream, at client.Offset, maxBytes int64) (client.Batch, error) {
-	page, err := from.Page(ctx, at, maxBytes)
+func (e *endpoint) readWritten(ctx context.Context, at client.Offset, maxBytes int64) (client.Batch, error) {
+	page, err := e.Page(ctx, at, maxBytes)
 	if err == nil && page.Snapshot != "" {
-		return client.Batch{}, fmt.Errorf("read %s: %w: a snapshot replaces the data at offset %s", from.URL(), client.ErrGone, at)
+		return client.Batch{}, fmt.Errorf("read %s: %w: a snapshot replaces the data at offset %s", e.URL(), client.ErrGone, at)
 	}
 	return page, err
 }
@@ -109,12 +112,12 @@ func (c *content) lastEnd() client.Offset {
 	return c.states[len(c.states)-1].shown()
 }
 
-// readAppends is readContent for a page that does not end inside an append whose end the server shows.
-func readAppends(ctx context.Context, from *client.Stream, s state, at client.Offset) (content, error) {
-	c, err := readContent(ctx, from, s, at, pageBytes)
+// readAppends is read for a page that does not end inside an append whose end the server shows.
+func (h head) readAppends(ctx context.Context, at client.Offset) (content, error) {
+	c, err := h.read(ctx, at, pageBytes)
 	for end := c.lastEnd(); err == nil && c.Next < end; {
 		var more content
-		if more, err = readContent(ctx, from, s, c.Next, min(max(s.position(end)-s.position(c.Next), 1), pageBytes)); err != nil {
+		if more, err = h.read(ctx, c.Next, min(max(h.position(end)-h.position(c.Next), 1), pageBytes)); err != nil {
 			break
 		}
 		if !more.added || more.Next == c.Next { // the setting was turned off

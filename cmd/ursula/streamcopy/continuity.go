@@ -67,24 +67,3 @@ func (l *Location) usage(ctx context.Context) (usage, error) {
 	}
 	return u, nil
 }
-
-// lostItsData is the obstacle to deleting a copy that may be all that is left of its source.
-const lostItsData = "the source may have lost its data: its bucket is gone, or is not the one that was copied from. Check that, and delete the copy yourself"
-
-// sourceLostData reports whether the source's bucket cannot be the one, or is behind the one, that the destination got its data from.
-func (t *transfer) sourceLostData(ctx context.Context, target state) (bool, error) {
-	now, err := t.continuity.read(ctx)
-	switch {
-	case err != nil:
-		return false, err
-	case !now.known:
-		t.report.warnAll("the source does not show its bucket's usage, so --delete cannot tell a deletion from a loss of all its data")
-		return false, nil
-	case now.missing || t.continuity.era.Load() != t.era || now.written < t.origin.end+t.origin.shift:
-		return true, nil
-	case now.created == 0: // the built-in bucket
-		return false, nil
-	}
-	copied, err := t.destination.creationTime(ctx, t.name, target)
-	return copied != 0 && copied < now.created, err
-}

@@ -45,37 +45,38 @@ func (c cuts) whole(position int64, n int) int {
 }
 
 // learnCuts asks an Ursula source where its new appends end. Those before its snapshot cannot get a snapshot any more.
-func (t *transfer) learnCuts(ctx context.Context, source state) (cuts, error) {
-	from, position := t.at, t.stored
+func (c *cursor) learnCuts(ctx context.Context, source head) (cuts, error) {
+	from, position := c.at, c.stored
 	if source.snapshot > position {
 		from, position = source.snapshotAt, source.snapshot
 	}
-	document, known, err := t.newAppends(ctx, source, from, source.tail-position)
+	shift := c.dest.origin.shift
+	document, known, err := c.from.newAppends(ctx, source, from, source.tail-position)
 	if err != nil {
 		return nil, err
 	}
 	if !known {
-		if source.snapshotAt != "" || position > source.first && !t.mirror.text {
-			t.warnOnce("appends are joined, so a bootstrap of the copy has other parts than the source's")
+		if source.snapshotAt != "" || position > source.first && !c.mirror.text {
+			c.report.warnOnce("appends are joined, so a bootstrap of the copy has other parts than the source's")
 		}
-		return cuts{position - t.origin.shift}, nil
+		return cuts{position - shift}, nil
 	}
-	c := make(cuts, len(document.Updates)+1)
-	c[len(c)-1] = source.position(document.Next) - t.origin.shift
+	ends := make(cuts, len(document.Updates)+1)
+	ends[len(ends)-1] = source.position(document.Next) - shift
 	for i, update := range slices.Backward(document.Updates) {
-		c[i] = c[i+1] - int64(len(update))
+		ends[i] = ends[i+1] - int64(len(update))
 	}
-	if cut := position - t.origin.shift; cut < c[0] { // the bootstrap began at a newer snapshot
+	if position-shift < ends[0] { // the bootstrap began at a newer snapshot
 		return nil, errChanged
 	}
-	return slices.Compact(c), nil
+	return slices.Compact(ends), nil
 }
 
 // newAppends returns a bootstrap with the appends after an offset, which have about size bytes, unless that costs too much.
-func (t *transfer) newAppends(ctx context.Context, source state, from client.Offset, size int64) (_ client.Document, known bool, err error) {
-	if source.conditional && !t.wholeBootstraps && size <= maxBootstrap {
-		document, err := t.from.BootstrapAfter(ctx, from)
-		if t.wholeBootstraps = hasCode(err, "invalid-parameter"); !t.wholeBootstraps {
+func (s *sourceStream) newAppends(ctx context.Context, source head, from client.Offset, size int64) (_ client.Document, known bool, err error) {
+	if source.conditional && !s.wholeBootstraps && size <= maxBootstrap {
+		document, err := s.BootstrapAfter(ctx, from)
+		if s.wholeBootstraps = hasCode(err, "invalid-parameter"); !s.wholeBootstraps {
 			return document, true, err
 		}
 	}
@@ -83,6 +84,6 @@ func (t *transfer) newAppends(ctx context.Context, source state, from client.Off
 	if whole > maxBootstrap || source.snapshotAt == "" && whole > max(cheapBootstrap, rereadFactor*size) {
 		return client.Document{}, false, nil
 	}
-	document, err := t.from.Bootstrap(ctx)
+	document, err := s.Bootstrap(ctx)
 	return document, true, err
 }

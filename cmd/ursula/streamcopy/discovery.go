@@ -132,14 +132,14 @@ func (j *Job) isCopy(ctx context.Context, name string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	target, err := inspect(ctx, t.to)
+	target, err := t.to.inspect(ctx)
 	if err == nil {
-		err = t.loadOrigin(ctx, target)
+		err = t.dest.loadOrigin(ctx, target)
 	}
 	if isMissing(err) {
 		return false, nil
 	}
-	return t.origin.endAt != "", err
+	return t.dest.origin.endAt != "", err
 }
 
 // subtract calls visit for the copies that are not among the sources. Both are sorted by their decoded names.

@@ -75,8 +75,8 @@ func decode(name string) string {
 	return decoded
 }
 
-// open returns the client of a stream. onRetry, which may be nil, is called before a request is sent again.
-func (l *Location) open(name string, onRetry func()) (*client.Stream, error) {
+// open returns a stream. onRetry, which may be nil, is called before a request is sent again.
+func (l *Location) open(name string, onRetry func()) (*endpoint, error) {
 	u, options := *l.URL, l.Options
 	u.Path, u.RawPath = u.Path+decode(name), l.Path()+name
 	if u.EscapedPath() != u.RawPath {
@@ -93,7 +93,7 @@ func (l *Location) open(name string, onRetry func()) (*client.Stream, error) {
 	if err != nil {
 		return nil, failure{err}
 	}
-	return s, nil
+	return &endpoint{Stream: s, location: l, name: name}, nil
 }
 
 // ErrUnlistable says that a URL is not in a bucket.
@@ -206,54 +206,4 @@ func (l listing) linked(ctx context.Context, yield func(listed, error) bool) {
 			return
 		}
 	}
-}
-
-func (l listing) noShortURL() error {
-	return failuref("this stream has no URL below /%s/: use /v1/buckets/%[1]s/stream/ in its place", l.bucketName)
-}
-
-// explain replaces the error of a HEAD if the URL is a short one of Ursula that cannot name the stream.
-func (l *Location) explain(ctx context.Context, name string, cause error) error {
-	if !errors.Is(cause, client.ErrProtocol) && !hasStatus(cause, http.StatusBadRequest) {
-		return cause
-	}
-	list, err := l.listing(name)
-	if err != nil || list.inRoot || client.HasShortURL(list.bucketName, decode(list.prefix)) {
-		return cause
-	}
-	if _, _, err := list.bucket.Lookup(ctx, decode(list.prefix)); err != nil { // it may be another server
-		return cause
-	}
-	return list.noShortURL()
-}
-
-// confirmGone fails unless a stream whose request was refused does not exist. A server answers 404 also to a client that may
-// not know of the stream, but it lists names only for a client that may read all of them. A proxy may answer 410 to
-// anything, so that counts only with Ursula's problem document.
-func (l *Location) confirmGone(ctx context.Context, name string, refusal error) error {
-	if hasCode(refusal, "stream-gone") {
-		return nil
-	}
-	doubt := func(err error) error {
-		if err = fmt.Errorf("%v; this may also mean that access is denied or that a proxy has answered, and no listing confirms that the stream is gone: %w", refusal, err); !isTemporary(err) {
-			return failure{err}
-		}
-		return err
-	}
-	list, err := l.listing(name)
-	if err != nil {
-		return doubt(err)
-	}
-	for s, err := range list.streams(ctx) {
-		switch {
-		case err != nil && !hasCode(err, bucketNotFound):
-			return doubt(err)
-		case err == nil && s.name == "" && !list.inRoot && !client.HasShortURL(list.bucketName, s.state.Name):
-			return list.noShortURL()
-		case err == nil && s.name == "":
-			return fmt.Errorf("%v, although it is listed: %w", refusal, errChanged)
-		}
-		break // the name itself would be the first
-	}
-	return nil
 }

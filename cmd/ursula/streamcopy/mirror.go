@@ -3,10 +3,8 @@ package streamcopy
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"hash"
 	"math"
 	"net/http"
 	"slices"
@@ -28,19 +26,16 @@ const afterState = 1 << 52
 //
 // Invariant: the stream up to at is the content that has been written, followed by ahead.
 type mirror struct {
-	stream *client.Stream
-	target state // when the mirror began
+	*task
+	target head // when the mirror began
 	batcher
-	origin      *origin // is kept up to date
-	source      uint64  // incarnation of the content, which becomes the origin's when all of the stream has matched it
-	birth       uint64  // likewise
-	checkpoints checkpoints
-	ofFold      bool // the content is a fold, which has checkpoints of its own
-	report      reporter
+	origin        *origin // is kept up to date
+	source, birth uint64  // of the content, which become the origin's when all of the stream has matched it
+	writes        write   // seeds if the content is a fold, which has checkpoints of its own
 
-	span    span  // of the source
-	ruler   ruler // of the stream; its last point is at at
-	skipped int64 // JSON messages
+	span    span   // of the source
+	ruler   *ruler // of the stream; its last point is at at
+	skipped int64  // JSON messages
 
 	firstState int64         // position of the first State message
 	appendedAt client.Offset // where the last append began
@@ -52,22 +47,22 @@ type mirror struct {
 	etag     string // of the stream if it ends at at
 	atTail   bool   // it is known to have ended there
 
-	written, read hash.Hash // of the content, and of the stream up to verified
-	verified      point     // as far as the stream has been read back
-	own           ownCheck
+	written, read digest // of the content, and of the stream up to verified
+	verified      point  // as far as the stream has been read back
+	ownFrom       int64  // position from which the offsets of writers are compared
 }
 
-func newMirror(t *transfer, target state) *mirror {
+func newMirror(t *task, o *origin, source, target head) *mirror {
 	target.Header = nil // mirrors of idle streams stay in memory
 	return &mirror{
-		stream: t.to, target: target, batcher: newBatcher(target), origin: &t.origin, checkpoints: t.checkpoints, report: t.report,
-		position: target.first, at: target.firstAt, verified: target.firstPoint(), written: sha256.New(), read: sha256.New(),
-		ruler: newRuler(t.to, target.firstPoint()), firstState: math.MaxInt64, own: ownCheck{from: math.MaxInt64},
+		task: t, target: target, batcher: newBatcher(target), origin: o, source: source.incarnation, birth: birthOf(t.from.created), writes: extends,
+		position: target.first, at: target.firstAt, verified: target.firstPoint(), written: newDigest(), read: newDigest(),
+		ruler: newRuler(target.firstPoint()), firstState: math.MaxInt64, ownFrom: math.MaxInt64,
 	}
 }
 
-// observe takes a new state of the stream.
-func (m *mirror) observe(target state) {
+// observe takes a new head of the stream.
+func (m *mirror) observe(target head) {
 	m.etag, m.atTail = target.ETag(), target.Next == m.at
 }
 
@@ -78,7 +73,7 @@ func (m *mirror) skip(ctx context.Context, to int64) error {
 			return err
 		}
 		n := min(int64(len(m.ahead)), to-m.position)
-		m.written.Write(m.ahead[:n])
+		m.written.add(m.ahead[:n], nil)
 		m.skipped += int64(bytes.Count(m.ahead[:n], []byte{'\n'}))
 		m.position, m.ahead, m.frames.scanned = m.position+n, m.ahead[n:], m.position+n
 	}
@@ -89,7 +84,7 @@ func (m *mirror) skip(ctx context.Context, to int64) error {
 func (m *mirror) begin(s span, page content) {
 	m.span = s
 	m.frames.forget(m.position)
-	m.frames.scan(s.from.position, page.Data, page.UpToDate || page.Closed)
+	m.frames.scan(s.from.position, page.Data, page.isLast())
 	if m.json {
 		m.cuts, m.owned = page.appends(s.from.position), page.ownOffsets(s.from.position)
 		m.notice(s.from.position, page)
@@ -100,7 +95,7 @@ func (m *mirror) begin(s span, page content) {
 // notice takes note of the State messages in a page of either stream.
 func (m *mirror) notice(position int64, page content) {
 	if len(page.states) > 0 {
-		m.firstState, m.own.hidden = min(m.firstState, position+int64(page.states[0].start)), m.own.hidden || page.added
+		m.firstState, m.written.hidden = min(m.firstState, position+int64(page.states[0].start)), m.written.hidden || page.added
 	}
 }
 
@@ -138,8 +133,7 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 		} else if err != nil {
 			return err
 		}
-		m.written.Write(data[:n])
-		m.own.written.add(m.owned.from(max(m.position, m.own.from)).before(m.position + int64(n)))
+		m.written.add(data[:n], m.owned.from(max(m.position, m.ownFrom)).before(m.position+int64(n)))
 		m.report.read(m.size(data[:n]))
 		m.position, data = m.position+int64(n), data[n:]
 		if len(m.ahead) == 0 && m.ruler.last().stored >= m.origin.end {
@@ -176,7 +170,7 @@ func overtaken(err error) bool {
 // look returns when ahead has bytes, or the stream is known to end at at.
 func (m *mirror) look(ctx context.Context) error {
 	for len(m.ahead) == 0 && !m.atTail {
-		page, err := readContent(ctx, m.stream, m.target, m.at, pageBytes)
+		page, err := m.target.read(ctx, m.at, pageBytes)
 		if err != nil {
 			return err
 		}
@@ -184,15 +178,12 @@ func (m *mirror) look(ctx context.Context) error {
 			m.hash(page)
 		}
 		m.advance(page.Next, len(page.Data))
-		if m.ahead = page.Data; len(page.Data) > 0 || !page.UpToDate && !page.Closed {
+		if m.ahead = page.Data; len(page.Data) > 0 || !page.isLast() {
 			continue
 		}
-		target, err := inspect(ctx, m.stream)
+		target, err := m.target.again(ctx)
 		if err != nil {
 			return err
-		}
-		if target.incarnation != m.target.incarnation {
-			return errChanged
 		}
 		m.etag, m.atTail = target.ETag(), target.Next <= m.at
 	}
@@ -201,9 +192,8 @@ func (m *mirror) look(ctx context.Context) error {
 
 // hash adds the page at verified to what has been read back.
 func (m *mirror) hash(page content) {
-	m.read.Write(page.Data)
 	m.notice(m.verified.position, page)
-	m.own.read.add(page.ownOffsets(m.verified.position).from(m.own.from))
+	m.read.add(page.Data, page.ownOffsets(m.verified.position).from(m.ownFrom))
 	m.verified = m.verified.after(m.target, page.Next, len(page.Data))
 }
 
@@ -216,7 +206,7 @@ func (m *mirror) learnJoins(ctx context.Context) error {
 	if m.knowsJoins || !m.json || len(m.cuts) == 0 || at == "" {
 		return nil
 	}
-	page, err := readContent(ctx, m.stream, m.target, at, 1)
+	page, err := m.target.read(ctx, at, 1)
 	if err == nil && (m.target.ursula || len(page.states) > 0) {
 		m.joins, m.knowsJoins = !page.added, true
 	}
@@ -236,7 +226,7 @@ func (m *mirror) checkSplit(ctx context.Context, refused batch, refusal error) e
 	}
 	q := client.Sequence{Producer: m.checkpoints.data + ":unused", First: 1, Last: 1}
 	closure := client.AppendOptions{ContentType: m.target.ContentType, Close: true}
-	_, err := m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: closure, ETag: m.etag, Sequence: &q})
+	_, err := m.writer(m.writes).AppendIf(ctx, nil, client.Condition{AppendOptions: closure, ETag: m.etag, Sequence: &q})
 	if err == nil {
 		return unsupported.errorf("a Yjs update of %s is too large for the destination, and cannot be split: %v", size(int64(refused.size)), refusal)
 	} else if hasStatus(err, http.StatusConflict) {
@@ -254,12 +244,12 @@ func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 	if m.json && m.position == 0 {
 		count = 1 // a page of another server may be the whole stream, and its checkpoint would come late
 	}
-	for m.own.from = min(m.own.from, m.position); ; {
+	for m.ownFrom = min(m.ownFrom, m.position); ; {
 		b := m.next(m.position, data, count)
 		outcome, err := m.send(ctx, b)
 		if refusal := err; hasStatus(refusal, http.StatusRequestEntityTooLarge) {
 			if err = m.checkSplit(ctx, b, refusal); err == nil {
-				err = m.shrink(b, refusal, m.report)
+				err = m.shrink(b, refusal, &m.report)
 			}
 			if err == nil {
 				continue
@@ -287,7 +277,7 @@ func (m *mirror) send(ctx context.Context, b batch) (client.Outcome, error) {
 		if !m.target.ursula && m.firstState < m.position {
 			q.Epoch += afterState
 		}
-		receipt, err := m.stream.AppendOnce(ctx, q, m.target.ContentType, b.bodies[0])
+		receipt, err := m.writer(m.writes).AppendOnce(ctx, q, m.target.ContentType, b.bodies[0])
 		return client.Outcome{Next: receipt.Next, Duplicate: receipt.Duplicate}, err
 	}
 	plain, marked := m.stored(b)
@@ -295,15 +285,15 @@ func (m *mirror) send(ctx context.Context, b batch) (client.Outcome, error) {
 	end, known := m.span.stored(m.position + int64(b.size))
 	q := m.origin.sequence(m.producerAt(m.position+int64(b.size)), end)
 	if len(b.bodies) > 1 || !known || q.Epoch <= m.origin.epoch { // the last if data is appended again after a filler
-		return m.stream.AppendBatchIf(ctx, b.bodies, m.target.ContentType, m.etag)
+		return m.writer(m.writes).AppendBatchIf(ctx, b.bodies, m.target.ContentType, m.etag)
 	}
-	return m.stream.AppendIf(ctx, b.bodies[0], client.Condition{AppendOptions: client.AppendOptions{ContentType: m.target.ContentType}, ETag: m.etag, Sequence: &q})
+	return m.writer(m.writes).AppendIf(ctx, b.bodies[0], client.Condition{AppendOptions: client.AppendOptions{ContentType: m.target.ContentType}, ETag: m.etag, Sequence: &q})
 }
 
 // producerAt returns the id for the checkpoint of an append that ends at a position.
 func (m *mirror) producerAt(end int64) string {
 	switch {
-	case !m.ofFold:
+	case m.writes != seeds:
 		return m.checkpoints.data
 	case end < m.span.to.position:
 		return m.checkpoints.part
@@ -311,8 +301,12 @@ func (m *mirror) producerAt(end int64) string {
 	return m.checkpoints.fold
 }
 
-// verify reads back what it has not read before, and fails unless the stream has exactly the content that was written.
-func (m *mirror) verify(ctx context.Context) error {
+// verify reads back what it has not read before, and fails unless the stream has exactly the content that was written. With all, it
+// reads everything again, for a server whose HEAD shows neither a trim nor a recreation.
+func (m *mirror) verify(ctx context.Context, all bool) error {
+	if all {
+		m.read, m.verified = newDigest(), m.ruler.first()
+	}
 	if err := m.look(ctx); err != nil {
 		return err
 	}
@@ -322,11 +316,11 @@ func (m *mirror) verify(ctx context.Context) error {
 	if err := m.readBack(ctx); err != nil {
 		return err
 	}
-	if !bytes.Equal(m.read.Sum(nil), m.written.Sum(nil)) {
+	if !m.read.sameData(m.written) {
 		m.origin.made = false // somebody else has written to it
 		return unexplained.errorf("verify: the destination returns other data than it was sent")
 	}
-	if m.own.differs() {
+	if !m.read.sameOffsets(m.written) {
 		m.origin.made = false
 		return unexplained.errorf("verify: the destination has other values of headers.offset than the source")
 	}
@@ -336,16 +330,10 @@ func (m *mirror) verify(ctx context.Context) error {
 	return nil
 }
 
-// forgetReadBack makes verify read all data again, for a server whose HEAD shows neither a trim nor a recreation.
-func (m *mirror) forgetReadBack() {
-	m.read.Reset()
-	m.verified, m.own.read = m.ruler.first(), ownSum{}
-}
-
 // readBack hashes the stream's data from verified to at.
 func (m *mirror) readBack(ctx context.Context) error {
 	for m.verified.at != m.at {
-		page, err := readContent(ctx, m.stream, m.target, m.verified.at, pageBytes)
+		page, err := m.target.read(ctx, m.verified.at, pageBytes)
 		if err != nil {
 			return fmt.Errorf("verify: %w", err)
 		}
@@ -359,28 +347,35 @@ func (m *mirror) readBack(ctx context.Context) error {
 	return nil
 }
 
-// close closes a verified stream.
+// close closes a verified stream. A bucket with the setting yjs may take a closure with a checkpoint for that of an editor, and
+// ignore it. It then gets one without.
 func (m *mirror) close(ctx context.Context) error {
-	q := m.origin.sequence(m.checkpoints.data, m.origin.end+m.origin.shift)
-	if q.Epoch++; q.Epoch > m.origin.epoch {
-		return m.closeWith(ctx, &q)
+	q := new(m.origin.sequence(m.checkpoints.data, m.origin.end+m.origin.shift))
+	if q.Epoch++; q.Epoch <= m.origin.epoch {
+		q = nil
 	}
-	return m.closeWith(ctx, nil)
+	err := m.closeWith(ctx, q)
+	if is[unconfirmed](err) && m.mayBeDocument() {
+		return m.closeWith(ctx, nil)
+	}
+	return err
 }
 
-// closeWith closes the stream with a checkpoint, which may be nil.
+// closeWith closes the stream with a checkpoint, which may be nil, and confirms that.
 func (m *mirror) closeWith(ctx context.Context, q *client.Sequence) (err error) {
 	var final client.Outcome
 	if m.target.conditional {
-		final, err = m.stream.AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: q})
+		final, err = m.writer(m.writes).AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: q})
 		if q == nil && isTemporary(err) && ctx.Err() == nil { // the client has sent it once, and its outcome is unknown
 			return fmt.Errorf("%w: %w", errChanged, err)
 		}
 	} else {
-		final.Next, err = m.stream.Close(ctx)
+		final.Next, err = m.writer(m.writes).Close(ctx)
 	}
 	if overtaken(err) || err == nil && final.Next > m.at {
 		return errChanged
+	} else if err != nil {
+		return err
 	}
-	return err
+	return m.target.confirm(ctx, "the closure", func(now head) bool { return now.Closed })
 }

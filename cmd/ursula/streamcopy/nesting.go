@@ -31,9 +31,9 @@ func newNesting(j *Job) *nesting {
 
 // check returns errNested if a source is also a stream of the destination's bucket. The first source is looked up there under its
 // own name, before anything is written. The destination may deny that, so every source that could be a copy is looked up too.
-func (n *nesting) check(ctx context.Context, name string, source state) error {
-	if n.below != "" && source.ursula && !n.found.Load() && (!n.asked.Load() || strings.HasPrefix(decode(name), n.below)) {
-		shared, err := n.isShared(ctx, name, source)
+func (n *nesting) check(ctx context.Context, source head) error {
+	if n.below != "" && source.ursula && !n.found.Load() && (!n.asked.Load() || strings.HasPrefix(decode(source.of.name), n.below)) {
+		shared, err := n.isShared(ctx, source)
 		if err != nil {
 			return err
 		}
@@ -43,14 +43,14 @@ func (n *nesting) check(ctx context.Context, name string, source state) error {
 	return n.err()
 }
 
-func (n *nesting) isShared(ctx context.Context, name string, source state) (bool, error) {
-	twin, found, err := n.to.bucket.Lookup(ctx, decode(n.from.prefix+name))
+func (n *nesting) isShared(ctx context.Context, source head) (bool, error) {
+	twin, found, err := n.to.bucket.Lookup(ctx, decode(n.from.prefix+source.of.name))
 	if isTemporary(err) {
 		return false, fmt.Errorf("list the destination: %w", err)
 	} else if err != nil || !found || !source.mayHave(twin.Next) {
 		return false, nil // an error says that the server has no listings, or denies this one
 	}
-	created, err := n.from.creationTime(ctx, name, source)
+	created, err := source.creationTime(ctx)
 	return created != 0 && created == twin.CreatedMS, err
 }
 

@@ -28,7 +28,7 @@ func (p point) plus(n int64) point {
 func (p point) evenTo(q point) bool { return q.stored-p.stored == q.position-p.position }
 
 // after returns the point at an offset of a stream, which is n bytes of content later.
-func (p point) after(s state, at client.Offset, n int) point {
+func (p point) after(s head, at client.Offset, n int) point {
 	p = p.plus(int64(n))
 	if p.at = at; s.uneven() {
 		p.stored = max(p.stored, s.position(at))
@@ -44,12 +44,9 @@ const (
 
 // ruler converts between the stored positions of a stream and positions in the content. Where the known points do not show
 // that, it reads the stream.
-type ruler struct {
-	stream        *client.Stream
-	passed, found []point
-}
+type ruler struct{ passed, found []point }
 
-func newRuler(s *client.Stream, first point) ruler { return ruler{stream: s, passed: []point{first}} }
+func newRuler(first point) *ruler { return &ruler{passed: []point{first}} }
 
 // first returns the point at which the ruler began.
 func (r *ruler) first() point { return r.passed[0] }
@@ -87,7 +84,7 @@ func (r *ruler) around(key func(point) int64, want int64) (before, after *point)
 }
 
 // find returns the point at which a key has a value. It extrapolates outside of what the stream retains.
-func (r *ruler) find(ctx context.Context, s state, key func(point) int64, want int64) (point, error) {
+func (r *ruler) find(ctx context.Context, s head, key func(point) int64, want int64) (point, error) {
 	before, after := r.around(key, want)
 	switch {
 	case before == nil:
@@ -102,14 +99,14 @@ func (r *ruler) find(ctx context.Context, s state, key func(point) int64, want i
 			return point{}, errOvertaken
 		}
 		from = point{at: s.firstAt, stored: s.first}
-		end, _, err := walk(ctx, r.stream, s, from, storedOf, later.stored)
+		end, _, err := walk(ctx, s, from, storedOf, later.stored)
 		if err != nil {
 			return point{}, err
 		}
 		from.position = later.position - end.position
 		r.remember(from)
 	}
-	p, _, err := walk(ctx, r.stream, s, from, key, want)
+	p, _, err := walk(ctx, s, from, key, want)
 	if err == nil && p.at != "" && p != from {
 		r.remember(p)
 	}
@@ -122,14 +119,14 @@ func (r *ruler) remember(p point) {
 
 // walk reads a stream on Ursula from a point until a key has a value. It extrapolates if no message ends there. marks says
 // that what it has read may be stored with marks, here or in a copy.
-func walk(ctx context.Context, of *client.Stream, s state, p point, key func(point) int64, want int64) (_ point, marks bool, err error) {
+func walk(ctx context.Context, s head, p point, key func(point) int64, want int64) (_ point, marks bool, err error) {
 	for key(p) < want {
-		page, err := readContent(ctx, of, s, p.at, min(want-key(p), pageBytes))
+		page, err := s.read(ctx, p.at, min(want-key(p), pageBytes))
 		if err != nil {
 			return p, false, err
 		}
 		next := p.after(s, page.Next, len(page.Data))
-		if p, marks = next, marks || mayBeMarked(page.Data) || !p.evenTo(next); page.UpToDate || page.Closed {
+		if p, marks = next, marks || mayBeMarked(page.Data) || !p.evenTo(next); page.isLast() {
 			break
 		}
 	}

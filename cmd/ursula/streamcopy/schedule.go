@@ -47,7 +47,7 @@ type schedule struct {
 // entry is a stream in the schedule. While it is busy, its transfer belongs to a worker.
 type entry struct {
 	*transfer
-	state   client.Listed // as it was last listed; zero if it has to be polled
+	listed  client.Listed // as it was last listed; zero if it has to be polled
 	listing int           // that last had it; 0 if the newest one did not
 
 	changed, busy, dropped bool
@@ -55,7 +55,7 @@ type entry struct {
 	version                string // of the source, after the last visit
 	active, checked        int    // passes in which it last changed, and in which everything was checked
 	failure                string // of the last visit
-	temporary, ended       bool   // the failure may pass; no further pass is needed for it
+	temporary, over        bool   // the failure may pass; no further pass is needed for it
 	retry                  backoff.Gate
 }
 
@@ -116,8 +116,8 @@ func (s *schedule) listed(l listed) error {
 	defer s.mu.Unlock()
 	e, err := s.entry(l.name)
 	if err == nil {
-		e.changed = e.changed || e.state != l.state || e.listing == 0
-		e.state, e.listing = l.state, s.listing
+		e.changed = e.changed || e.listed != l.state || e.listing == 0
+		e.listed, e.listing = l.state, s.listing
 	}
 	return err
 }
@@ -170,11 +170,11 @@ func (s *schedule) due(now time.Time) (visits []visit) {
 	for i := range s.order {
 		index := (first + i) % len(s.order)
 		e := s.order[index]
-		switch polled := e.state == (client.Listed{}); {
+		switch polled := e.listed == (client.Listed{}); {
 		case e.busy || e.retry.Closed(now):
-		case e.failure == "" && !e.renewAt.IsZero() && now.After(e.renewAt):
+		case e.failure == "" && !e.dest.renewAt.IsZero() && now.After(e.dest.renewAt):
 			start(e, everything)
-		case e.changed, e.failure != "" && (!e.ended || !e.begun && !polled), polled && s.pass-e.active < activePasses:
+		case e.changed, e.failure != "" && (!e.over || !e.begun && !polled), polled && s.pass-e.active < activePasses:
 			start(e, changes)
 		case polled && polls > 0:
 			polls, s.turn = polls-1, index+1
@@ -198,14 +198,13 @@ func (s *schedule) done(e *entry, err error, now time.Time) {
 	} else if e.version != e.settled {
 		e.active = s.pass
 	}
-	e.busy, e.visited, e.version, e.temporary = false, true, e.settled, isTemporary(err)
+	e.busy, e.visited, e.version, e.temporary, e.over = false, true, e.settled, isTemporary(err), e.ended(err)
 	if err == nil {
-		e.failure, e.ended = "", e.closed || e.removed
+		e.failure = ""
 		e.retry.Succeed()
 		return
 	}
-	e.failure, e.ended = err.Error(), e.needsAction(err)
-	if !e.ended || !e.begun {
+	if e.failure = err.Error(); !e.over || !e.begun {
 		e.retry.Fail(now)
 	}
 }
@@ -215,7 +214,7 @@ func (s *schedule) drop(e *entry) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e.dropped = !e.changed; e.dropped {
-		delete(s.entries, e.name)
+		delete(s.entries, e.to.name)
 	}
 	return e.dropped
 }
@@ -231,7 +230,7 @@ func (s *schedule) count() (pending, failing, open int) {
 		case e.failure != "":
 			failing++
 		}
-		if !e.ended {
+		if !e.over {
 			open++
 		}
 	}
@@ -254,7 +253,7 @@ func (s *schedule) takeAll() (all []*transfer) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range s.order {
-		if s.entries[e.name] == e {
+		if s.entries[e.to.name] == e {
 			all = append(all, e.transfer)
 		}
 	}

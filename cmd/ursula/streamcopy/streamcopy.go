@@ -1,7 +1,8 @@
 // Package streamcopy copies streams from one Durable Streams server to another, for `ursula stream copy`.
 //
-// A Job decides when each stream is looked at, and a transfer then reconciles the destination with the source. It reads the
-// state of both, and does what is missing. Any request may fail, so a failure needs no handling but another reconciliation.
+// A Job decides when each stream is looked at, and a transfer then reconciles the destination with the source. It inspects
+// both, and does what is missing. Any request may fail, so a failure needs no handling but another reconciliation. state.go has
+// the states of a transfer, and the writes that each allows.
 //
 // Invariants:
 //
@@ -92,11 +93,12 @@ func (j *Job) end(err error) error {
 }
 
 func (j *Job) newTransfer(name string) (t *transfer, err error) {
-	t = &transfer{
-		name: name, source: j.From, destination: j.To, continuity: j.continuity, nesting: j.nesting, mayDelete: j.Delete, seen: j.Prefix,
-		checkpoints: newCheckpoints(j.From.Canonical() + decode(name)), report: reporter{j.summary, j.From.Path() + name},
-	}
-	if t.from, err = j.From.open(name, nil); err == nil {
+	t = &transfer{nesting: j.nesting, seen: j.Prefix, task: task{
+		status: status{state: unaligned}, checkpoints: newCheckpoints(j.From.Canonical() + decode(name)), continuity: j.continuity,
+		report: reporter{summary: j.summary, path: j.From.Path() + name}, mayDelete: j.Delete,
+	}}
+	t.dest.task = &t.task
+	if t.from.endpoint, err = j.From.open(name, nil); err == nil {
 		t.to, err = j.To.open(name, nil)
 	}
 	return t, err
@@ -179,15 +181,15 @@ func (j *Job) visit(ctx context.Context, v visit) {
 		return // the job ends, or its last pass continues
 	}
 	switch {
-	case err == nil && v.failure != "" && !v.removed:
+	case err == nil && v.failure != "" && v.state != gone:
 		v.report.warn("up to date again")
 	case err == nil || err.Error() == v.failure:
-	case v.needsAction(err):
+	case v.ended(err):
 		v.report.fail(err)
 	default:
 		v.report.warn("%v; trying again", err)
 	}
-	if v.removed && err == nil && j.Prefix && j.schedule.drop(v.entry) {
+	if v.state == gone && err == nil && j.Prefix && j.schedule.drop(v.entry) {
 		j.summary.finish(v.transfer, nil)
 		return
 	}

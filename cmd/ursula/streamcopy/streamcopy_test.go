@@ -406,7 +406,7 @@ func TestACopyLivesAsLongAsItsSource(t *testing.T) {
 	for _, s := range []*site{from, to} {
 		s.elapsed.Add(int64(40 * time.Minute))
 	}
-	r.schedule.entries["a"].renewAt = time.Now().Add(-time.Minute)
+	r.schedule.entries["a"].dest.renewAt = time.Now().Add(-time.Minute)
 	r.passes(t.Context(), 1)
 	for _, s := range []*site{from, to} {
 		s.elapsed.Add(int64(40 * time.Minute))

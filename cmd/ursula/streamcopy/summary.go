@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"ursula/core/client"
 )
 
 const (
@@ -94,11 +96,11 @@ func (s *summary) finish(t *transfer, err error) {
 	switch {
 	case err != nil:
 		s.failed++
-	case t.removed:
+	case t.state == gone:
 		s.gone++
 	default:
 		s.copied++
-		fmt.Fprintf(s.out, "%s\t%s\t%s\n", t.report.path, t.at, t.mirror.at)
+		fmt.Fprintf(s.out, "%s\t%s\t%s\n", t.report.path, t.cursor.at, t.cursor.mirror.at)
 	}
 }
 
@@ -122,21 +124,29 @@ func (s *summary) print() {
 type reporter struct {
 	summary *summary
 	path    string // on the source
+	warned  []string
 }
 
-func (r reporter) warn(format string, args ...any) {
+func (r *reporter) warn(format string, args ...any) {
 	r.summary.say("%s: %s", r.path, fmt.Sprintf(format, args...))
 }
 
+func (r *reporter) warnOnce(message string) {
+	if !slices.Contains(r.warned, message) {
+		r.warned = append(r.warned, message)
+		r.warn("%s", message)
+	}
+}
+
 // warnAll reports something that concerns all streams, once.
-func (r reporter) warnAll(message string) {
+func (r *reporter) warnAll(message string) {
 	if _, said := r.summary.said.LoadOrStore(message, true); !said {
 		r.summary.say("%s", message)
 	}
 }
 
 // fail reports why the stream is not copied.
-func (r reporter) fail(err error) {
+func (r *reporter) fail(err error) {
 	if errors.Is(err, errNoBucket) {
 		r.warnAll(err.Error())
 	} else {
@@ -145,14 +155,18 @@ func (r reporter) fail(err error) {
 }
 
 // note reports an event, with a detail that may be empty. Trims recur, and are reported once.
-func (r reporter) note(e event, format string, args ...any) {
+func (r *reporter) note(e event, format string, args ...any) {
 	if r.summary.list(e, r.path) || e != trimmed {
 		r.warn("%s", strings.TrimSuffix(e.String()+": "+fmt.Sprintf(format, args...), ": "))
 	}
 }
 
+func (r *reporter) noteTrimmed(first client.Offset) {
+	r.note(trimmed, "the copy lacks data before offset %s, and numbers its records differently", first)
+}
+
 // read counts bytes that were copied or compared.
-func (r reporter) read(bytes int64) {
+func (r *reporter) read(bytes int64) {
 	s := r.summary
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +176,7 @@ func (r reporter) read(bytes int64) {
 	}
 }
 
-func (r reporter) appended(bytes int64) {
+func (r *reporter) appended(bytes int64) {
 	r.summary.mu.Lock()
 	defer r.summary.mu.Unlock()
 	r.summary.appended += bytes

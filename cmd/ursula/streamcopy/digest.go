@@ -1,9 +1,11 @@
 package streamcopy
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"hash"
 	"slices"
 )
 
@@ -25,20 +27,21 @@ func (o ownOffsets) from(position int64) ownOffsets {
 // before returns the messages before a position.
 func (o ownOffsets) before(position int64) ownOffsets { return o[:len(o)-len(o.from(position))] }
 
-// ownCheck compares the offsets that writers have set, for as long as neither server hides them behind its own.
-type ownCheck struct {
-	from          int64 // the first position that is compared
-	hidden        bool
-	written, read ownSum
+// digest is a hash of some content, and of the offsets that its writers have set.
+type digest struct {
+	data   hash.Hash
+	own    [sha256.Size]byte
+	hidden bool // a server has hidden such offsets behind its own
 }
 
-// ownSum is a hash of ownOffsets.
-type ownSum [sha256.Size]byte
+func newDigest() digest { return digest{data: sha256.New()} }
 
-func (s *ownSum) add(messages ownOffsets) {
-	for _, m := range messages {
-		*s = sha256.Sum256(fmt.Appendf(nil, "%s%d %s", s[:], m.position, m.message))
+func (d *digest) add(data []byte, owned ownOffsets) {
+	d.data.Write(data)
+	for _, m := range owned {
+		d.own = sha256.Sum256(fmt.Appendf(nil, "%s%d %s", d.own[:], m.position, m.message))
 	}
 }
 
-func (c *ownCheck) differs() bool { return !c.hidden && c.written != c.read }
+func (d digest) sameData(e digest) bool    { return bytes.Equal(d.data.Sum(nil), e.data.Sum(nil)) }
+func (d digest) sameOffsets(e digest) bool { return d.hidden || e.hidden || d.own == e.own }

@@ -1,0 +1,198 @@
+package streamcopy
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/client"
+	"ursula/core/stream"
+)
+
+// destination creates, keeps and deletes the stream at the destination's URL. What it knows is about one incarnation of that.
+type destination struct {
+	lineage
+	exists          bool                // it has been seen
+	incarnation     uint64              // with which it was last seen
+	createdAt       client.Offset       // its first offset, if it was created and has not been seen since
+	attributes      [][sha256.Size]byte // hashes of those that it may have from the source
+	renewAt         time.Time           // when its TTL has to be renewed; zero without one
+	fold            foldSum             // with which it should begin
+	snapshotRefused held
+}
+
+// open inspects the destination, and creates it if it is missing.
+func (d *destination) open(ctx context.Context, source head) (head, error) {
+	target, err := d.to.inspect(ctx)
+	switch {
+	case errors.Is(err, client.ErrNotFound):
+		return d.create(ctx, source)
+	case errors.Is(err, client.ErrGone):
+		return target, failuref("the destination is deleted, but forks keep its name in use: %w", err)
+	case err != nil:
+		return target, d.to.explain(ctx, err)
+	}
+	d.identify(target)
+	return target, nil
+}
+
+// identify forgets what was known of the destination if that is another stream now.
+func (d *destination) identify(target head) {
+	if d.exists && target.incarnation == d.incarnation {
+		return
+	}
+	created := d.createdAt
+	d.forget()
+	d.exists, d.incarnation = true, target.incarnation
+	if created != "" && target.Next == created {
+		d.origin = origin{made: true, endAt: created}
+	}
+}
+
+func (d *destination) forget() {
+	*d = destination{lineage: lineage{task: d.task, era: d.era}, incarnation: d.incarnation}
+	if d.to.created = 0; !d.state.sourceless() {
+		d.enter(unaligned)
+	}
+}
+
+func (d *destination) create(ctx context.Context, source head) (head, error) {
+	o, err := source.createOptions()
+	if err != nil {
+		return head{}, failuref("the source's expiry: %w", err)
+	}
+	var retried atomic.Bool
+	to, err := d.to.location.open(d.to.name, func() { retried.Store(true) })
+	if err != nil {
+		return head{}, err
+	}
+	d.permit(creates)
+	info, created, err := to.Create(ctx, o)
+	switch {
+	case hasCode(err, "stream-exists"):
+		return head{}, fmt.Errorf("%w: %w", errChanged, err)
+	case hasCode(err, bucketNotFound):
+		return head{}, errNoBucket
+	case err != nil:
+		return head{}, err
+	case created || retried.Load() && isNewAndEmpty(info, d.incarnation): // the first response was lost
+		if d.exists {
+			d.report.warn("the destination was deleted or has expired, and is copied again")
+		}
+		d.forget()
+		d.createdAt, d.era = info.Next, d.continuity.era.Load()
+	}
+	target, err := d.to.inspect(ctx)
+	if err == nil {
+		d.identify(target)
+		d.inherited = d.inherited || sameIdentity(source, target) // even if this attempt gets no further
+	}
+	return target, err
+}
+
+// isNewAndEmpty reports whether a create has found an empty stream of Ursula that is not a known incarnation. The offsets of
+// other servers do not show that.
+func isNewAndEmpty(info client.Info, known uint64) bool {
+	tail, err := stream.ParseOffset(string(info.Next))
+	return err == nil && tail.Position == 0 && tail.Incarnation != known && strings.HasSuffix(info.ETag(), `:0:0"`)
+}
+
+// remove deletes the destination unless it has changed, or returns the obstacle. vanished says that the reason is the absence of
+// its source.
+func (d *destination) remove(ctx context.Context, target head, vanished bool) (err error) {
+	if err := d.checkDeletion(ctx, target, vanished); err != nil {
+		return err
+	}
+	if target.conditional {
+		err = d.writer(deletes).DeleteIf(ctx, target.ETag())
+	} else {
+		err = d.writer(deletes).Delete(ctx)
+	}
+	switch {
+	case errors.Is(err, client.ErrPrecondition):
+		return errChanged
+	case isMissing(err):
+		err = d.to.confirmGone(ctx, err)
+	case err == nil:
+		if err = target.confirm(ctx, "the deletion", func(head) bool { return false }); isMissing(err) {
+			err = nil
+		}
+	}
+	if err == nil {
+		d.report.note(removed, "")
+	}
+	return err
+}
+
+// renew keeps a destination with a TTL alive for as long as its source is. The source is not read for this, so it can expire.
+func (d *destination) renew(ctx context.Context, target head, tail client.Offset) error {
+	seconds, _ := strconv.ParseInt(target.TTL, 10, 32) // 0 without a TTL, and the largest value for a larger one
+	if seconds <= 0 || time.Now().Before(d.renewAt) {
+		return nil
+	}
+	_, err := d.to.Page(ctx, tail, 1)
+	if err == nil {
+		d.renewAt = time.Now().Add(time.Duration(seconds) * time.Second / 3)
+	}
+	return err
+}
+
+const noAttributes = "{}"
+
+// copyAttributes replaces only attributes that the destination has from the source.
+func (d *destination) copyAttributes(ctx context.Context, source, target head) error {
+	want, got, err := readAttributes(ctx, source, target)
+	switch {
+	case err != nil:
+		return err
+	case bytes.Equal(got, want) && !target.extended:
+		return nil
+	case !target.extended:
+		d.report.warnOnce("the attributes were not copied: the destination's server has none")
+		return nil
+	case bytes.Equal(got, want):
+		d.attributes = [][sha256.Size]byte{sha256.Sum256(want)}
+		return nil
+	case string(got) != noAttributes && !slices.Contains(d.attributes, sha256.Sum256(got)):
+		copied := d.origin.made && (d.mayDelete || d.attributes == nil) // by an earlier run
+		if !d.origin.made && d.attributes == nil {
+			if copied, err = hasPlainProducer(ctx, target); err != nil {
+				return err
+			}
+		}
+		if !copied && string(want) == noAttributes {
+			d.report.warnOnce("the destination keeps its own attributes")
+			return nil
+		} else if !copied {
+			return failuref("%w, but not the attributes, because the destination has its own: replace them with {} to get the source's", errIncomplete)
+		}
+		d.report.warn("the destination's attributes are replaced by the source's; they were %s", got)
+	}
+	if _, err := source.again(ctx); err != nil {
+		return err
+	}
+	d.attributes = [][sha256.Size]byte{sha256.Sum256(got), sha256.Sum256(want)} // the outcome may stay unknown
+	if err := d.writer(extends).SetAttributes(ctx, want); err != nil {
+		return err
+	}
+	if got, err = d.to.Attributes(ctx); err == nil && !bytes.Equal(got, want) {
+		return unconfirmed("the attributes")
+	}
+	return err
+}
+
+// readAttributes returns the attributes of both streams. The destination's server may have none.
+func readAttributes(ctx context.Context, source, target head) (want, got []byte, err error) {
+	if want, err = source.of.Attributes(ctx); err != nil || !target.extended {
+		return want, []byte(noAttributes), err
+	}
+	got, err = target.of.Attributes(ctx)
+	return want, got, err
+}
