@@ -53,7 +53,7 @@ func (c *cursor) catchUp(ctx context.Context, source head) error {
 	var rest []byte // the beginning of an append that continues in the next page
 	for from := c.point; ; {
 		page, err := source.readAppends(ctx, from.at)
-		if first := trimmedTo(err); first != "" && c.at == client.Start {
+		if first := refusalOf(err).Next; errors.Is(err, client.ErrGone) && first != "" && c.at == client.Start {
 			if source.snapshotAt != "" {
 				return unsupported.errorf("the source is trimmed and needs its snapshot, which takes Ursula 0.3 or later at the source")
 			}
@@ -104,34 +104,15 @@ func (c *cursor) catchUp(ctx context.Context, source head) error {
 	return nil
 }
 
-// trimmedTo returns the first retained offset if an error is the refusal of a read that names it.
-func trimmedTo(err error) client.Offset {
-	if errors.Is(err, client.ErrGone) {
-		return refusalOf(err).Next
-	}
-	return ""
-}
-
 // reread compares the source with what was copied from it. The offsets of a server other than Ursula do not show whether a
 // stream was recreated.
 func (c *cursor) reread(ctx context.Context, source head) error {
-	sum, left := newDigest(), c.position
-	for at := c.from.start; ; {
-		page, err := source.read(ctx, at, pageBytes)
-		if first := trimmedTo(err); first != "" {
-			c.report.note(trimmed, "the data before offset %s was not compared again", first)
-			return nil
-		} else if err != nil {
-			return err
-		}
-		n := min(left, int64(len(page.Data)))
-		sum.add(page.Data[:n], nil)
-		if left, at = left-n, page.Next; left == 0 || page.isLast() {
-			break
-		}
-	}
-	if !sum.sameData(c.mirror.written) {
+	sum, err := source.sum(ctx, c.from.start, c.position)
+	if first := refusalOf(err).Next; errors.Is(err, client.ErrGone) && first != "" {
+		c.report.note(trimmed, "the data before offset %s was not compared again", first)
+		return nil
+	} else if err == nil && !sum.sameData(c.mirror.written) {
 		return differs.errorf("the destination has other data than the source")
 	}
-	return nil
+	return err
 }

@@ -3,10 +3,13 @@ package streamcopy
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"hash"
 	"slices"
+
+	"ursula/core/client"
 )
 
 // ownOffset is a State message whose writer has set headers.offset. The content has the message without that.
@@ -40,6 +43,21 @@ func (d *digest) add(data []byte, owned ownOffsets) {
 	d.data.Write(data)
 	for _, m := range owned {
 		d.own = sha256.Sum256(fmt.Appendf(nil, "%s%d %s", d.own[:], m.position, m.message))
+	}
+}
+
+// sum returns the digest of the first n bytes of content after an offset, or of as many as the stream has.
+func (h head) sum(ctx context.Context, at client.Offset, n int64) (digest, error) {
+	for d, position := newDigest(), int64(0); ; {
+		page, err := h.read(ctx, at, pageBytes)
+		if err != nil {
+			return d, err
+		}
+		size := min(n-position, int64(len(page.Data)))
+		d.add(page.Data[:size], page.ownOffsets(position).before(n))
+		if position, at, d.hidden = position+size, page.Next, d.hidden || page.added; position == n || page.isLast() {
+			return d, nil
+		}
 	}
 }
 

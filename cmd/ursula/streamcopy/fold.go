@@ -3,7 +3,6 @@ package streamcopy
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 
@@ -21,13 +20,6 @@ func lacksFold(target head) *conflict {
 	return outdated.errorf("the source is compacted and has trimmed messages that were not copied, so the copy would lack rows or keep deleted ones")
 }
 
-// fold is the content that a compacted source has in place of its first messages.
-type fold struct {
-	data   []byte
-	owned  ownOffsets
-	hidden bool // the server has hidden the offsets of writers
-}
-
 // foldSum is what a run remembers of a fold that it has read, because the source may replace that at any time.
 type foldSum struct {
 	digest
@@ -35,46 +27,33 @@ type foldSum struct {
 	verified bool
 }
 
-// sum returns the digest of the first bytes.
-func (f fold) sum(size int64) digest {
-	d := digest{data: sha256.New(), hidden: f.hidden}
-	d.add(f.data[:min(size, int64(len(f.data)))], f.owned.before(size))
-	return d
-}
-
-// readStart reads pages from the beginning of a stream until they are enough, and returns where they end.
-func readStart(ctx context.Context, h head, at client.Offset, enough func(fold, client.Offset) bool) (f fold, _ client.Offset, _ error) {
-	for ended := false; !ended && !enough(f, at); {
-		page, err := h.read(ctx, at, pageBytes)
+// readFold returns the content that a compacted source has in place of its first messages, and remembers its sum. The error is
+// errChanged if the fold has been replaced since the HEAD.
+func (a *aligner) readFold(ctx context.Context) (data []byte, owned ownOffsets, _ error) {
+	source, sum, at := a.source, newDigest(), client.Start
+	for last := false; !last && source.position(at) < source.compacted; {
+		page, err := source.read(ctx, at, pageBytes)
 		if err != nil {
-			return f, at, err
+			return nil, nil, err
 		}
-		f.owned = append(f.owned, page.ownOffsets(int64(len(f.data)))...)
-		f.data, f.hidden = append(f.data, page.Data...), f.hidden || page.added
-		at, ended = page.Next, page.isLast()
-	}
-	return f, at, nil
-}
-
-// readFold returns the source's fold and remembers its sum, or returns errChanged if it has been replaced since the HEAD.
-func (a *aligner) readFold(ctx context.Context) (fold, error) {
-	source := a.source
-	f, at, err := readStart(ctx, source, client.Start, func(_ fold, at client.Offset) bool { return source.position(at) >= source.compacted })
-	if err != nil {
-		return f, err
+		owned = append(owned, page.ownOffsets(int64(len(data)))...)
+		data, sum.hidden = append(data, page.Data...), sum.hidden || page.added
+		at, last = page.Next, page.isLast()
 	}
 	// The last page may go on with written messages.
 	written, _, err := walk(ctx, source, point{at: source.compactedAt, stored: source.compacted}, storedOf, source.position(at))
 	if err != nil {
-		return f, err
+		return nil, nil, err
 	}
 	now, err := source.again(ctx)
-	size := int64(len(f.data)) - written.position
+	size := int64(len(data)) - written.position
 	if err != nil || now.compactedAt != source.compactedAt || written.at != at || size <= 0 {
-		return f, cmp.Or(err, errChanged)
+		return nil, nil, cmp.Or(err, errChanged)
 	}
-	a.dest.fold = foldSum{digest: f.sum(size), at: source.compacted, size: size}
-	return fold{f.data[:size], f.owned.before(size), f.hidden}, nil
+	data, owned = data[:size], owned.before(size)
+	sum.add(data, owned)
+	a.dest.fold = foldSum{digest: sum, at: source.compacted, size: size}
+	return data, owned, nil
 }
 
 // copyFold gives the source's fold to a destination that is empty, or has the beginning of a fold. It is one append if the
@@ -83,16 +62,16 @@ func (a *aligner) copyFold(ctx context.Context) error {
 	if !a.source.needsFold() || a.target.first > 0 {
 		return outdated.errorf(foldReplaced)
 	}
-	f, err := a.readFold(ctx)
+	data, owned, err := a.readFold(ctx)
 	if err != nil {
 		return err
 	}
 	// The destination's origin learns of the appends from their checkpoints.
-	m, size := newMirror(a.task, &origin{made: a.dest.origin.made}, a.source, a.target), int64(len(f.data))
+	m, size := newMirror(a.task, &origin{made: a.dest.origin.made}, a.source, a.target), int64(len(data))
 	m.span = span{to: point{a.source.compactedAt, a.source.compacted, size}, rough: true}
-	m.writes, m.knowsJoins, m.count, m.cuts, m.owned = seeds, true, 1, cuts{0, size}, f.owned
+	m.writes, m.knowsJoins, m.count, m.cuts, m.owned = seeds, true, 1, cuts{0, size}, owned
 	m.observe(a.target)
-	err = m.write(ctx, f.data)
+	err = m.write(ctx, data)
 	if c, ok := errors.AsType[*conflict](err); a.dest.origin.partial && (ok && c.kind == differs || err == nil && m.appendedAt == "") {
 		return outdated.errorf(foldReplaced)
 	}
@@ -104,7 +83,7 @@ func (a *aligner) copyFold(ctx context.Context) error {
 func (a *aligner) verifyFold(ctx context.Context) error {
 	want, o := &a.dest.fold, &a.dest.origin
 	if want.at != o.fold && a.source.compacted == o.fold && a.target.first == 0 && a.dest.replaced == "" {
-		if _, err := a.readFold(ctx); err != nil {
+		if _, _, err := a.readFold(ctx); err != nil {
 			return err
 		}
 	}
@@ -115,11 +94,11 @@ func (a *aligner) verifyFold(ctx context.Context) error {
 		a.report.warnOnce("the destination was trimmed before its fold was read back")
 		return nil
 	}
-	f, _, err := readStart(ctx, a.target, a.target.firstAt, func(f fold, _ client.Offset) bool { return int64(len(f.data)) >= want.size })
+	got, err := a.target.sum(ctx, a.target.firstAt, want.size)
 	if err != nil {
 		return fmt.Errorf("verify: %w", err)
 	}
-	if got := f.sum(want.size); !got.sameData(want.digest) || !got.sameOffsets(want.digest) {
+	if !got.sameData(want.digest) || !got.sameOffsets(want.digest) {
 		o.made = false // somebody else has written to it
 		return unexplained.errorf("verify: the destination has another fold than the source had")
 	}
