@@ -31,7 +31,7 @@ func (j *Job) each(ctx context.Context, visit func(listed) error) error {
 	previous, first := "", true
 	for s, err := range list.streams(ctx) {
 		switch {
-		case hasCode(err, bucketNotFound) && j.schedule.used():
+		case hasCode(err, bucketNotFound) && j.schedule.used.Load():
 			return nil
 		case err != nil:
 			return fmt.Errorf("list the source, whose streams can also be named with --list: %w", err)

@@ -116,7 +116,8 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 			return err
 		}
 		n, err := min(len(data), len(m.ahead)), error(nil)
-		if n == 0 {
+		appends := n == 0
+		if appends {
 			n, err = m.append(ctx, data)
 		} else if !bytes.Equal(data[:n], m.ahead[:n]) {
 			return differs.errorf(differsAt, m.position)
@@ -134,7 +135,7 @@ func (m *mirror) write(ctx context.Context, data []byte) error {
 			return err
 		}
 		m.written.add(data[:n], m.owned.from(max(m.position, m.ownFrom)).before(m.position+int64(n)))
-		m.report.read(m.size(data[:n]))
+		m.report.count(m.size(data[:n]), appends)
 		m.position, data = m.position+int64(n), data[n:]
 		if len(m.ahead) == 0 && m.ruler.last().stored >= m.origin.end {
 			m.extendOrigin()
@@ -264,7 +265,6 @@ func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 		}
 		m.appendedAt, m.etag, m.origin.sent = m.at, outcome.ETag, [2]int64{}
 		m.advance(outcome.Next, b.size)
-		m.report.appended(m.size(data[:b.size]))
 		return b.size, nil
 	}
 }

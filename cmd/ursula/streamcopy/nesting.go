@@ -12,8 +12,9 @@ var errNested = failuref("DST is below SRC under another URL, so the copies woul
 // nesting finds out whether the destination of a prefix lies below its source, although their URLs do not show that. Its methods
 // may be called concurrently.
 type nesting struct {
-	from, to listing
-	below    string // what the destination's prefix adds to the source's; empty if it does not begin with that
+	to     listing
+	prefix string // of the source
+	below  string // what the destination's prefix adds to the source's; empty if it does not begin with that
 
 	asked, found atomic.Bool
 }
@@ -26,7 +27,7 @@ func newNesting(j *Job) *nesting {
 	if !j.Prefix || fromErr != nil || toErr != nil || !inside {
 		return &nesting{}
 	}
-	return &nesting{from: from, to: to, below: below}
+	return &nesting{to: to, prefix: from.prefix, below: below}
 }
 
 // check returns errNested if a source is also a stream of the destination's bucket. The first source is looked up there under its
@@ -44,7 +45,7 @@ func (n *nesting) check(ctx context.Context, source head) error {
 }
 
 func (n *nesting) isShared(ctx context.Context, source head) (bool, error) {
-	twin, found, err := n.to.bucket.Lookup(ctx, decode(n.from.prefix+source.of.name))
+	twin, found, err := n.to.bucket.Lookup(ctx, decode(n.prefix+source.of.name))
 	if isTemporary(err) {
 		return false, fmt.Errorf("list the destination: %w", err)
 	} else if err != nil || !found || !source.mayHave(twin.Next) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
@@ -32,6 +33,7 @@ var errTooMany = failure{fmt.Errorf("a run follows at most %d streams: give each
 type schedule struct {
 	retry backoff.Schedule
 	open  func(name string) (*transfer, error)
+	used  atomic.Bool // there has been an entry
 
 	mu       sync.Mutex
 	entries  map[string]*entry
@@ -41,7 +43,6 @@ type schedule struct {
 	listing  int  // number of the newest one
 	current  bool // no listing is needed
 	watching bool // changes are reported without a listing
-	added    bool // there has been an entry
 }
 
 // entry is a stream in the schedule. While it is busy, its transfer belongs to a worker.
@@ -81,7 +82,8 @@ func (s *schedule) entry(name string) (*entry, error) {
 		return nil, err
 	}
 	e := &entry{transfer: t, changed: true, retry: backoff.Gate{Schedule: s.retry}}
-	s.entries[name], s.order, s.added = e, append(s.order, e), true
+	s.entries[name], s.order = e, append(s.order, e)
+	s.used.Store(true)
 	return e, nil
 }
 
@@ -90,13 +92,6 @@ func (s *schedule) add(name string) error {
 	defer s.mu.Unlock()
 	_, err := s.entry(name)
 	return err
-}
-
-// used reports whether there has been a stream.
-func (s *schedule) used() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.added
 }
 
 // beginListing reports whether a listing is needed. If so, the caller calls listed for each stream, and then endListing.

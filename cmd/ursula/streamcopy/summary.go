@@ -24,25 +24,13 @@ const (
 type event string
 
 const (
-	deleted   event = "deleted"
-	recreated event = "recreated"
-	restored  event = "restored"
-	trimmed   event = "trimmed"
-	removed   event = "removed" // the destination
-	failed    event = "failed"
+	deleted   event = "the source was deleted"
+	recreated event = "the source was recreated"
+	restored  event = "the source was restored"
+	trimmed   event = "the source is trimmed"
+	removed   event = "the copy was deleted"
+	failed    event = "not copied"
 )
-
-func (e event) String() string {
-	switch e {
-	case trimmed:
-		return "the source is trimmed"
-	case removed:
-		return "the copy was deleted"
-	case failed:
-		return "not copied"
-	}
-	return "the source was " + string(e)
-}
 
 // summary prints the messages of a job, and counts what it does. Its methods may be called concurrently.
 type summary struct {
@@ -157,7 +145,7 @@ func (r *reporter) fail(err error) {
 // note reports an event, with a detail that may be empty. Trims recur, and are reported once.
 func (r *reporter) note(e event, format string, args ...any) {
 	if r.summary.list(e, r.path) || e != trimmed {
-		r.warn("%s", strings.TrimSuffix(e.String()+": "+fmt.Sprintf(format, args...), ": "))
+		r.warn("%s", strings.TrimSuffix(string(e)+": "+fmt.Sprintf(format, args...), ": "))
 	}
 }
 
@@ -165,21 +153,18 @@ func (r *reporter) noteTrimmed(first client.Offset) {
 	r.note(trimmed, "the copy lacks data before offset %s, and numbers its records differently", first)
 }
 
-// read counts bytes that were copied or compared.
-func (r *reporter) read(bytes int64) {
+// count counts bytes that were appended, or else compared.
+func (r *reporter) count(bytes int64, appended bool) {
 	s := r.summary
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if appended {
+		s.appended += bytes
+	}
 	if s.read += bytes; time.Since(s.reported) >= progressEvery {
 		s.reported = time.Now()
 		fmt.Fprintf(s.messages, "ursula: %s read so far\n", size(s.read))
 	}
-}
-
-func (r *reporter) appended(bytes int64) {
-	r.summary.mu.Lock()
-	defer r.summary.mu.Unlock()
-	r.summary.appended += bytes
 }
 
 func size(bytes int64) string {
