@@ -49,7 +49,7 @@ func (a *aligner) attach(ctx context.Context) (*cursor, error) {
 	case start < max(target.first, at.floor):
 		return nil, unexplained.errorf("the destination lacks data that the source retains")
 	case start == 0 && source.needsSnapshot() && (target.tail == 0 || !target.conditional) || target.ursula && start > at.tail || at.unknown:
-		return nil, bridge(ctx, a.dest, source, target)
+		return nil, a.dest.bridge(ctx, source, target)
 	case start == at.tail && o.end > 0 && start > at.end && !o.covers(target):
 		return nil, unexplained.errorf("the destination has data that may not be the source's, and the source has trimmed all that could be compared")
 	}
@@ -60,7 +60,7 @@ func (a *aligner) attach(ctx context.Context) (*cursor, error) {
 	if err := m.skip(ctx, start); err != nil {
 		return nil, err
 	} else if m.position < start {
-		return nil, bridge(ctx, a.dest, source, target)
+		return nil, a.dest.bridge(ctx, source, target)
 	}
 	late := o.fold == 0 && beganLate(source, target, m, passed)
 	if lacking := late || o.floor > 0; lacking && source.needsFold() {

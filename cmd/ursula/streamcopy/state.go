@@ -30,28 +30,23 @@ const (
 	deletes write = "delete" // unless lineage.checkDeletion objects
 )
 
-// rule is what a state allows.
-type rule struct {
-	writes []write
-	next   []state
-}
-
-func (s state) rule() rule {
+// rules returns the writes that a state allows, and the states that may follow it.
+func (s state) rules() (writes []write, next []state) {
 	switch s {
 	case unaligned:
-		return rule{[]write{creates, seeds}, []state{copying, replacing, blocked, orphaned}}
+		return []write{creates, seeds}, []state{copying, replacing, blocked, orphaned}
 	case copying:
-		return rule{[]write{creates, extends, trims}, []state{synced, unaligned, orphaned}}
+		return []write{creates, extends, trims}, []state{synced, unaligned, orphaned}
 	case synced:
-		return rule{nil, []state{copying, unaligned, orphaned}}
+		return nil, []state{copying, unaligned, orphaned}
 	case replacing:
-		return rule{[]write{deletes}, []state{unaligned, blocked}}
+		return []write{deletes}, []state{unaligned, blocked}
 	case blocked:
-		return rule{[]write{creates}, []state{unaligned, orphaned}}
+		return []write{creates}, []state{unaligned, orphaned}
 	case orphaned:
-		return rule{[]write{deletes}, []state{kept, gone, unaligned}}
+		return []write{deletes}, []state{kept, gone, unaligned}
 	}
-	return rule{nil, []state{orphaned, unaligned}} // kept and gone
+	return nil, []state{orphaned, unaligned} // kept and gone
 }
 
 func (s state) aligned() bool    { return s == copying || s == synced }
@@ -71,7 +66,7 @@ type held struct {
 }
 
 func (s *status) enter(next state) {
-	if next != s.state && !slices.Contains(s.state.rule().next, next) {
+	if _, allowed := s.state.rules(); next != s.state && !slices.Contains(allowed, next) {
 		panic(fmt.Sprintf("streamcopy: a copy that is %s cannot become %s", s.state, next))
 	}
 	if s.state, s.held = next, (held{}); !next.aligned() {
@@ -80,7 +75,7 @@ func (s *status) enter(next state) {
 }
 
 func (s *status) permit(w write) {
-	if !slices.Contains(s.state.rule().writes, w) {
+	if allowed, _ := s.state.rules(); !slices.Contains(allowed, w) {
 		panic(fmt.Sprintf("streamcopy: a copy that is %s may not %s its destination", s.state, w))
 	}
 }
