@@ -19,7 +19,7 @@ const (
 	gone      state = "gone"      // or is confirmed to be gone too
 )
 
-// write is a kind of request that changes the destination.
+// write is a kind of request that changes the destination. The appends that read its checkpoints are none, since it refuses them.
 type write string
 
 const (
@@ -30,23 +30,19 @@ const (
 	deletes write = "delete" // unless lineage.checkDeletion objects
 )
 
-// rules returns the writes that a state allows, and the states that may follow it.
-func (s state) rules() (writes []write, next []state) {
-	switch s {
-	case unaligned:
-		return []write{creates, seeds}, []state{copying, replacing, blocked, orphaned}
-	case copying:
-		return []write{creates, extends, trims}, []state{synced, unaligned, orphaned}
-	case synced:
-		return nil, []state{copying, unaligned, orphaned}
-	case replacing:
-		return []write{deletes}, []state{unaligned, blocked}
-	case blocked:
-		return []write{creates}, []state{unaligned, orphaned}
-	case orphaned:
-		return []write{deletes}, []state{kept, gone, unaligned}
-	}
-	return nil, []state{orphaned, unaligned} // kept and gone
+// rules has the writes that each state allows, and the states that may follow it.
+var rules = map[state]struct {
+	writes []write
+	next   []state
+}{
+	unaligned: {[]write{creates, seeds}, []state{copying, replacing, blocked, orphaned}},
+	copying:   {[]write{creates, extends, trims}, []state{synced, unaligned, orphaned}},
+	synced:    {nil, []state{copying, unaligned, orphaned}},
+	replacing: {[]write{deletes}, []state{unaligned, blocked}},
+	blocked:   {[]write{creates}, []state{unaligned, orphaned}},
+	orphaned:  {[]write{deletes}, []state{kept, gone, unaligned}},
+	kept:      {nil, []state{orphaned, unaligned}},
+	gone:      {nil, []state{orphaned, unaligned}},
 }
 
 func (s state) aligned() bool    { return s == copying || s == synced }
@@ -66,7 +62,7 @@ type held struct {
 }
 
 func (s *status) enter(next state) {
-	if _, allowed := s.state.rules(); next != s.state && !slices.Contains(allowed, next) {
+	if next != s.state && !slices.Contains(rules[s.state].next, next) {
 		panic(fmt.Sprintf("streamcopy: a copy that is %s cannot become %s", s.state, next))
 	}
 	if s.state, s.held = next, (held{}); !next.aligned() {
@@ -75,7 +71,7 @@ func (s *status) enter(next state) {
 }
 
 func (s *status) permit(w write) {
-	if allowed, _ := s.state.rules(); !slices.Contains(allowed, w) {
+	if !slices.Contains(rules[s.state].writes, w) {
 		panic(fmt.Sprintf("streamcopy: a copy that is %s may not %s its destination", s.state, w))
 	}
 }
