@@ -216,6 +216,16 @@ func TestOnlyOwnCopiesOfSourcesThatAreGoneAreDeleted(t *testing.T) {
 	expect(t, "streams", remaining(), "adopted extended foreign ")
 }
 
+func TestAFollowerThatDeletesTheCopyOfANamedStreamSucceeds(t *testing.T) {
+	from, to := newSites(t)
+	from.create("s/a", asText, "data")
+	newRun(from, to, false, "a").finish(t, true)
+	from.do("DELETE", "s/a", "")
+	r := newRun(from, to, true, "a")
+	r.passes(t.Context(), 1)
+	r.finish(t, true, "0 failed", "  the copy was deleted: /v1/stream/s/a\n")
+}
+
 func TestReplacedSources(t *testing.T) {
 	for _, mayDelete := range []bool{false, true} {
 		for _, restart := range []bool{false, true} {

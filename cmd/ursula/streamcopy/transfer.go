@@ -45,7 +45,7 @@ type transfer struct {
 	dest    destination
 	nesting *nesting
 	settled string // version of the source that the destination was last confirmed to match; empty after an error
-	seen    bool   // the source has existed during this run
+	seen    bool   // the source is known to have existed
 	begun   bool   // and so has the destination
 }
 
@@ -195,6 +195,7 @@ func (t *transfer) passOnDeletion(ctx context.Context, refusal error) error {
 	if !t.state.sourceless() {
 		t.report.note(deleted, "")
 	}
+	t.seen = true // the checkpoint that shows this may be deleted below
 	t.enter(orphaned)
 	if t.dest.alike = false; absence == nil {
 		err = t.dest.remove(ctx, target, true)
