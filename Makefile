@@ -1,11 +1,18 @@
-# `make` prints the targets. `make test` runs all tests and installs what they need:
+# `make` prints the targets. `make test` and `make test-rest` together run all tests, and install what they need:
 # Node packages by their lock files, Go tools by go.mod.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
+# The program, its tests, the tools and earlier releases are compiled alike, so that they share the build cache: without cgo,
+# the path of the checkout, and debugging information, as a release is.
+export CGO_ENABLED := 0
+BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
+
 BINARY := $(CURDIR)/bin/ursula
+export URSULA_TEST_S3_SERVER := $(CURDIR)/bin/versitygw
 SDK := edge/sdk
 NODE_DIRS := integration/conformance integration/client integration/peer $(SDK) docs/examples
 PEER_DIR := integration/peer
@@ -18,8 +25,14 @@ PYTHON_LINT_DIR := bin/python-lint
 E2E := cluster client crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn peers earlier front helm
 UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist recovery terraform sim),$(shell go list ./...))
 
+# The tests of those packages that `make test` runs: they need no program but Node and Python. `make test-rest` runs the others.
+BASIC := ^(TestSuite|TestSuiteFromS3|TestSDK|TestCluster|TestPythonReadsAWholeStream|TestHistories|TestKillUnderLoad)$$
+
 # using prints the packages of UNITS in which a file matches a pattern.
 using = $(filter $(UNITS),$(shell git grep -lE '$(1)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
+
+# Packages whose tests do less with -short.
+SHORTENED = $(call using,testing\.Short|ursula/integration/scenario)
 
 # The tests of this package run whole clusters in real time.
 SERVER := ursula/cmd/ursula/server
@@ -44,12 +57,15 @@ DIST := $(CURDIR)/dist
 DIST_ARCHS := amd64 arm64
 DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,$(DIST_ARCHS),$(CURDIR)/bin/linux-$(arch)/$(program)))
 
-# Each set of build flags compiles the whole program again, so `make test` has three: that of a release, the tag
-# invariants, and -race. The race detector runs without the tag, whose marks would order accesses that race.
+# There are three sets of build flags: that of a release; the tag invariants, which compiles our own packages again; and
+# -race, which compiles everything again. The race detector runs without the tag, whose marks would order accesses that
+# race. It needs cgo, with which Pebble would use the C library of Zstandard unless it has the tag pebblegozstd.
 #
 # `make lint` runs go vet. Tests and compilers allocate much and keep little, so they collect garbage less often.
-RACE := GOGC=400 GORACE=atexit_sleep_ms=0 go test -vet=off -race -short -timeout 30m
-UNIT := GOGC=400 go test -vet=off -tags invariants
+GO := GOGC=400 go
+RACE_FLAGS := -race -tags pebblegozstd
+RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -vet=off $(RACE_FLAGS) -short -timeout 30m
+UNIT := $(GO) test -vet=off -tags invariants -timeout 30m
 SIM := go test ./integration/sim -vet=off -count=1 -tags invariants
 PROVE := URSULA_TEST_BINARY=$(BINARY) go test -vet=off -count=1
 
@@ -59,13 +75,13 @@ help: ## print the targets
 
 .PHONY: build
 build: ## build bin/ursula
-	CGO_ENABLED=0 go build -trimpath -ldflags '$(LINK_VERSION)' -o $(BINARY) ./cmd/ursula
+	$(GO) build -ldflags '-w $(LINK_VERSION)' -o $(BINARY) ./cmd/ursula
 
 PREFIX ?= $(shell [ -w /usr/local/bin ] && echo /usr/local || echo "$$HOME/.local")
 
 .PHONY: install
 install: ## build, and install ursula in PREFIX/bin: /usr/local if that is writable, otherwise ~/.local
-	CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags '$(LINK_VERSION)' -o '$(DESTDIR)$(PREFIX)/bin/ursula' ./cmd/ursula
+	$(GO) build -buildvcs=false -ldflags '-w $(LINK_VERSION)' -o '$(DESTDIR)$(PREFIX)/bin/ursula' ./cmd/ursula
 	@[[ -n '$(DESTDIR)' || :$$PATH: == *:'$(PREFIX)/bin':* ]] || echo 'Add $(PREFIX)/bin to your PATH to run ursula.'
 
 .PHONY: run
@@ -97,19 +113,30 @@ dist: $(DIST_PROGRAMS) ## build the files of a release in ./dist: programs, imag
 # Without the tag, the library of AWS adds a protocol of older runtimes: 7 MB.
 .PHONY: $(DIST_PROGRAMS)
 $(DIST_PROGRAMS): $(CURDIR)/bin/linux-%:
-	CGO_ENABLED=0 GOOS=linux GOARCH=$(*D) go build -trimpath -buildvcs=false -tags lambda.norpc -ldflags '-s -w $(LINK_VERSION)' -o $@ ./cmd/$(*F)
+	GOOS=linux GOARCH=$(*D) $(GO) build -buildvcs=false -tags lambda.norpc -ldflags '-s -w $(LINK_VERSION)' -o $@ ./cmd/$(*F)
 
 .PHONY: check
 check: ## lint, and run the unit tests with fewer random seeds: before each commit
 	@MAKE=$(MAKE) integration/stages.sh lint test-short
 
+define LEFT_OUT
+Left out: browsers, proxies, Terraform, Helm, packages, earlier releases, most other tests on real processes, the race
+detector, linters, and most random seeds.
+`make test-rest` runs them; CONTRIBUTING.md says which tools it needs.
+endef
+
+.PHONY: test
+test: export EPILOGUE := $(LEFT_OUT)
+test: ## run the basic tests, which need only Go, Node and Python: units, conformance, the SDK, kills, some simulation
+	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' basic-modules -- test-short -- test-e2e-basic 'idle: test-sim-basic'
+
 # Tests on real processes have deadlines, and leave a third of the CPU time idle. Stages without deadlines use that time
 # at the lowest priority.
-.PHONY: test
-test: ## install what is missing, run all tests, and print a summary
+.PHONY: test-rest
+test-rest: ## install further tools, and run all tests that `make test` leaves out
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' 'terraform-tools helm-tools node-modules python-modules' -- \
-	    'test-race test-unit' test-modules test-production 'test-monitoring test-recovery test-dist' -- \
-	    test-e2e 'test-server-race test-e2e-race' 'idle: test-sim' 'idle: lint lint-new'
+	    'test-race test-unit-rest' test-modules test-production 'test-monitoring test-recovery test-dist' -- \
+	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim' 'idle: lint lint-new'
 
 .PHONY: test-long
 test-long: ## all repetitions, deployments and architectures, large tests under the race detector, and fuzzing: before a release
@@ -117,11 +144,14 @@ test-long: ## all repetitions, deployments and architectures, large tests under 
 
 .PHONY: test-unit
 test-unit: s3-server ## test every package that needs no ursula process
-	$(UNIT) $(UNITS)
+	@$(UNIT) $(UNITS)
 
-.PHONY: test-short
+.PHONY: test-short test-unit-rest
 test-short: s3-server
-	$(UNIT) -short $(UNITS)
+	@$(UNIT) -short $(UNITS)
+
+test-unit-rest: s3-server
+	@$(UNIT) $(SHORTENED)
 
 .PHONY: test-race
 test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds, except those of the server
@@ -137,9 +167,19 @@ test-server-race: s3-server ## run the tests of cmd/ursula/server under the race
 test-sim: ## simulate the fixed seeds and the named scenarios
 	$(SIM) -timeout 60m
 
-.PHONY: test-e2e
-test-e2e: e2e-tools ## run the tests on real processes; test-NAME runs those of integration/NAME
-	$(PROVE) -p 6 -parallel 6 -timeout 60m $(E2E:%=./integration/%)
+.PHONY: test-sim-basic
+test-sim-basic:
+	$(SIM) -timeout 20m -run 'TestSeeds$$' -sim.seeds 4
+
+.PHONY: test-e2e test-e2e-rest
+test-e2e: ## run the tests on real processes; test-NAME runs those of integration/NAME
+test-e2e-rest: SELECT = -skip '$(BASIC)'
+test-e2e test-e2e-rest: e2e-tools
+	$(PROVE) -p 6 -parallel 6 -timeout 60m $(SELECT) $(E2E:%=./integration/%)
+
+.PHONY: test-e2e-basic
+test-e2e-basic: build s3-server basic-modules
+	$(PROVE) -p 6 -parallel 6 -timeout 20m -run '$(BASIC)' $(E2E:%=./integration/%)
 
 .PHONY: $(E2E:%=test-%)
 $(E2E:%=test-%): test-%: e2e-tools
@@ -151,7 +191,8 @@ test-recovery: build s3-server ## simulate restores, recoveries and operators' m
 
 .PHONY: test-e2e-race
 test-e2e-race: s3-server
-	URSULA_TEST_BUILD_FLAGS='-race -ldflags=-w' go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments
+	CGO_ENABLED=1 $(GO) build $(RACE_FLAGS) -ldflags -w -o $(BINARY)-race ./cmd/ursula
+	URSULA_TEST_BINARY=$(BINARY)-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments
 
 .PHONY: e2e-tools
 e2e-tools: build s3-server helm-tools node-modules python-modules system-packages
@@ -262,14 +303,21 @@ bench-turns: build ## compare this build with OLD, the path of another one, in t
 
 .PHONY: bin/soak
 bin/soak:
-	CGO_ENABLED=0 go build -trimpath -o $@ ./infra/bench/soak
+	$(GO) build -o $@ ./infra/bench/soak
 
 bin/nats-server: go.mod
 	go build -o $@ github.com/nats-io/nats-server/v2
 
+# `go tool` would ignore -trimpath, and compile every dependency again. Clients that the tests never make the server use are not optimized.
+UNUSED_CLIENTS := github.com/aws/aws-sdk-go-v2/service/iam github.com/Azure github.com/AzureAD github.com/hashicorp/vault-client-go github.com/segmentio
+
 .PHONY: s3-server
-s3-server: ## build the pinned S3 server of the tests, unless the build cache has it
-	@cd integration/s3server/versitygw && go tool -n versitygw >/dev/null
+s3-server: ## build the pinned S3 server of the tests
+	@$(GO) -C integration/s3server/versitygw build -buildvcs=false -ldflags -w $(UNUSED_CLIENTS:%='-gcflags=%/...=-N -l -dwarf=false') \
+	    -o $(URSULA_TEST_S3_SERVER) github.com/versity/versitygw/cmd/versitygw
+
+.PHONY: basic-modules
+basic-modules: $(patsubst %,integration/%/node_modules/.package-lock.json,conformance client) $(SDK)/dist/index.js $(PYTHON_DIR)/.installed
 
 .PHONY: node-modules
 node-modules: $(NODE_DIRS:%=%/node_modules/.package-lock.json) ## install the pinned Node packages
@@ -296,13 +344,13 @@ $(RUST_PEER):
 .PHONY: python-modules
 python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed ## install the pinned Python packages
 
-$(PYTHON_DIR)/.installed: integration/client/requirements.txt | system-packages
+$(PYTHON_DIR)/.installed: integration/client/requirements.txt
 	rm -rf $(PYTHON_DIR)
 	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
 	    --require-hashes --only-binary :all: --target $(PYTHON_DIR) -r $<
 	@touch $@
 
-$(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt | system-packages
+$(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt
 	rm -rf $(PYTHON_LINT_DIR)
 	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
 	    --no-deps --no-compile --only-binary :all: --target $(PYTHON_LINT_DIR) -r $<

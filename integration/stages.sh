@@ -2,7 +2,7 @@
 # stages.sh LANE... [-- LANE...]... runs make targets, all of them even if one fails, and ends with
 # a table of results and the output of the failed tests. A lane is a list of targets that run in
 # order. Lanes run side by side; "--" waits for those before it. A lane that begins with "idle:" gets
-# only the CPU time that the others leave.
+# only the CPU time that the others leave. EPILOGUE is printed last.
 set -uo pipefail
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
@@ -65,6 +65,8 @@ passed=$(grep -c ' ok ' "$logs/summary")
 if ((passed != stages)); then
     cat "$logs/failures"
     printf '\n%d of %d stages failed, %d s\n' $((stages - passed)) "$stages" "$SECONDS"
-    exit 1
+else
+    printf 'all %d stages passed, %d s\n' "$stages" "$SECONDS"
 fi
-printf 'all %d stages passed, %d s\n' "$stages" "$SECONDS"
+printf '%s' "${EPILOGUE:+$EPILOGUE$'\n'}"
+((passed == stages))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ursula/integration/harness"
+	"ursula/integration/s3server"
 )
 
 // disks are loop devices in the place of NVMe disks, and a mount point. Every boot is a mount
@@ -157,7 +158,7 @@ func TestAMachineBootsWithItsUnits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := strings.TrimSpace(d.run("cd " + root + "/integration/s3server/versitygw && go tool -n versitygw"))
+	server := s3server.Program(t)
 	cmd := exec.Command("unshare", "--mount", "bash", "integration/agent/machine.sh", os.Getenv(harness.BinaryVar), server, d.insert())
 	cmd.Dir = root
 	said, err := cmd.CombinedOutput()

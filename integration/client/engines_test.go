@@ -25,7 +25,7 @@ func TestEngines(t *testing.T) {
 		engine, protocol string
 		usual, long      []string
 	}{
-		{"chromium", "http1", nil, []string{"pages"}}, // TestSDK has the other suites
+		{"chromium", "http1", nil, []string{"pages"}}, // TestSDKInChromium has the other suites
 		{"chromium", "http2", []string{"cache", "pages"}, all},
 		{"firefox", "http1", []string{"tabs", "cache"}, all},
 		{"firefox", "http2", []string{"pages"}, all},

@@ -23,16 +23,36 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestSDK runs the tests of edge/sdk in a project outside the checkout, against servers that want credentials.
-// Only some suites get a cluster, unless the run is long.
+// TestSDK runs the tests of edge/sdk that need no browser, in a project outside the checkout, against servers that want credentials.
 func TestSDK(t *testing.T) {
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")
-	more := []string{chromiumVar + "=" + chromium(t), modelSeeds("1-2", "1-12")}
 	files, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
-	var onCluster, onOneNode []string
+	var suites []string
 	for _, file := range files {
-		suite := strings.TrimSuffix(filepath.Base(file), ".test.js")
+		if suite := strings.TrimSuffix(filepath.Base(file), ".test.js"); !slices.Contains(browserSuites(), suite) {
+			suites = append(suites, suite)
+		}
+	}
+	runSDK(t, project, suites, modelSeeds("1-2", "1-12"))
+	t.Run("types", func(t *testing.T) {
+		runIn(t, project, nil, harness.Path(t, "edge", "sdk", "node_modules", ".bin", "tsc"),
+			"--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "types.ts")
+	})
+}
+
+// TestSDKInChromium runs the suites that TestSDK leaves out.
+func TestSDKInChromium(t *testing.T) {
+	harness.ParallelBusy(t)
+	runSDK(t, installPacked(t, ""), browserSuites(), chromiumVar+"="+chromium(t))
+}
+
+func browserSuites() []string { return []string{"browser", "cache", "tabs"} }
+
+// runSDK gives only some suites a cluster, unless the run is long.
+func runSDK(t *testing.T, project string, suites []string, more ...string) {
+	var onCluster, onOneNode []string
+	for _, suite := range suites {
 		if harness.Long() || slices.Contains([]string{"appends", "browser", "client", "presence"}, suite) {
 			onCluster = append(onCluster, suite)
 		} else {
@@ -55,10 +75,6 @@ func TestSDK(t *testing.T) {
 		if slices.Contains(onCluster, lossySuite) && proxy.Lost() == 0 {
 			t.Error("no response to an upload was lost")
 		}
-	})
-	t.Run("types", func(t *testing.T) {
-		runIn(t, project, nil, harness.Path(t, "edge", "sdk", "node_modules", ".bin", "tsc"),
-			"--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "types.ts")
 	})
 }
 

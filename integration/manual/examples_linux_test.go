@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"ursula/integration/harness"
+	"ursula/integration/s3server"
 )
 
 // executed reports whether every shell block of a page must be run or marked as not run.
@@ -89,14 +90,11 @@ func TestEveryExampleIsRunOrMarked(t *testing.T) {
 
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	gateway, err := exec.Command("go", "-C", "../s3server/versitygw", "tool", "-n", "versitygw").Output()
-	if err != nil {
-		t.Fatalf("build the S3 server: %v", err)
-	}
+	gateway := s3server.Program(t)
 	for _, file := range scenarios(t) {
 		t.Run(strings.TrimSuffix(path.Base(file), ".scenario"), func(t *testing.T) {
 			harness.Parallel(t)
-			s := newSite(t, strings.TrimSpace(string(gateway)))
+			s := newSite(t, gateway)
 			for _, step := range scenario(t, file) {
 				s.run(step)
 			}

@@ -17,7 +17,7 @@ var (
 	seedCount = flag.Int("sim.seeds", 0, "number of histories to run in place of the fixed ones")
 )
 
-// fixedSeeds are the histories of "make test".
+// fixedSeeds are the histories of "make test-recovery".
 func fixedSeeds() []uint64 { return []uint64{6, 9, 116, 4, 1, 104, 17, 2} }
 
 func shapes() []shape { return []shape{{3, true}, {1, true}, {3, false}, {1, false}} }

@@ -2,7 +2,8 @@
 // buckets in a temporary directory. Programs get its credentials from the environment.
 //
 // The folder versitygw pins the server's version in a module of its own, so that its
-// dependencies are not Ursula's. The first use builds it, which takes minutes.
+// dependencies are not Ursula's. Those that both have should have the same versions, so that they are compiled once.
+// The first use builds it, which takes minutes.
 //
 // Package infra/aws/s3/s3test opens object stores on it for the product's unit tests.
 package s3server
@@ -31,8 +32,20 @@ const (
 	secretKey = "not-a-secret"
 )
 
-// program returns the path of versitygw. The first call builds it, unless the build cache has it.
-var program = sync.OnceValues(func() (string, error) {
+// Program returns the path of versitygw: the one in URSULA_TEST_S3_SERVER, which the Makefile sets, or else one from the build cache.
+func Program(t testing.TB) string {
+	t.Helper()
+	if path := os.Getenv("URSULA_TEST_S3_SERVER"); path != "" {
+		return path
+	}
+	path, err := build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+var build = sync.OnceValues(func() (string, error) {
 	root, err := harness.Root()
 	if err != nil {
 		return "", err
@@ -58,10 +71,7 @@ type Server struct {
 // Start returns a server that answers. It stops when the test ends.
 func Start(t testing.TB) *Server {
 	t.Helper()
-	path, err := program()
-	if err != nil {
-		t.Fatal(err)
-	}
+	path := Program(t)
 	address := harness.Address(t, "127.0.0.1")
 	pem, trust := certificate.Write(t, t.TempDir())
 	s := &Server{URL: "https://" + address, Certificate: pem, Buckets: t.TempDir()}

@@ -26,7 +26,7 @@ var (
 	failFast  = flag.Bool("sim.failfast", false, "stop at the first failure")
 )
 
-// fixedSeeds is how many seeds `make test` runs at least.
+// fixedSeeds is how many seeds `make test-sim` runs at least.
 const fixedSeeds = 24
 
 // TestSeeds simulates consecutive seeds side by side, and goes on after failures.
