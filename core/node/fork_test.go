@@ -200,6 +200,40 @@ func TestASourceThatIsCutMeanwhile(t *testing.T) {
 	})
 }
 
+// obstructed is an engine on which a fork's source is always found trimmed. The last permitted attempt to create the fork
+// meets a creation fence instead.
+type obstructed struct {
+	group.Engine
+	attempts *atomic.Int64
+}
+
+func (e obstructed) Propose(ctx context.Context, c *stream.Command) (stream.Result, error) {
+	switch {
+	case c.Op == stream.OpCreate && c.Fork != nil && e.attempts.Add(1) == forkTries:
+		return stream.Result{Err: stream.ErrNoBucket}, nil
+	case c.Op == stream.OpRetain && e.attempts.Load() < 3*forkTries: // so that unlimited retries fail the test, and do not hang it
+		return stream.Result{Err: stream.ErrTrimmed}, nil
+	}
+	return e.Engine.Propose(ctx, c)
+}
+
+// An attempt that removes an obstacle is always repeated. The limit on retries must still apply if it was the last one.
+func TestForkRetriesEndAfterAnotherObstacle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int64
+		o := small(t, faultfs.New(), RaftWAL)
+		o.between = func(e group.Engine) group.Engine { return obstructed{e, &attempts} }
+		n := open(t, o)
+		createBuckets(t, n, "aaaa")
+		mustCreate(t, n, creation("aaaa/source", octets))
+		_, err := n.Create(t.Context(), forking(n, "aaaa/fork", "aaaa/source", 0, 0))
+		if got := attempts.Load(); !errors.Is(err, store.ErrUnavailable) || got != forkTries+1 {
+			t.Errorf("got %v after %d attempts, want ErrUnavailable after %d", err, got, forkTries+1)
+		}
+		closeNode(t, n)
+	})
+}
+
 // A plain create that meets a fork in the making waits for its end, and is told
 // that the stream exists with another configuration.
 func TestACreateMeetsAForkInTheMaking(t *testing.T) {
