@@ -53,7 +53,7 @@ URSULA_SOURCE_TOKEN.`,
 	flags := cmd.Flags()
 	flags.StringVar(&f.list, "list", "", "`file` with one name, or URL below SRC, per line; - is standard input")
 	flags.BoolVar(&f.prefix, "prefix", false, "copy all streams whose URLs begin with SRC")
-	flags.BoolVar(&f.follow, "follow", false, "keep copying until all streams are closed; an interrupt ends with a last, verified pass")
+	flags.BoolVar(&f.follow, "follow", false, "keep copying until all streams are closed; once caught up, an interrupt ends with a last, verified pass")
 	flags.BoolVar(&f.delete, "delete", false, "delete, replace or trim the copies that this command created, when their sources are deleted, recreated, restored or trimmed")
 	flags.Var(quantity.DurationFlag(&f.interval, time.Second), "interval", "pause between the passes of --follow")
 	return cmd

@@ -109,7 +109,9 @@ func (j *Job) findOrphans(ctx context.Context) error {
 			if copied {
 				return j.schedule.add(name)
 			}
-			foreign.Add(1)
+			if err == nil && foreign.Add(1) <= maxListed {
+				j.summary.list(unmatched, j.To.Path()+name)
+			}
 			return err
 		})
 	})
@@ -119,7 +121,7 @@ func (j *Job) findOrphans(ctx context.Context) error {
 		return fmt.Errorf("look for copies whose sources were deleted: %w", err)
 	case err != nil:
 		j.summary.say("sources that were deleted before this run are not reported: %v", err)
-	case j.Delete && foreign.Load() > 0:
+	case foreign.Load() > 0:
 		j.summary.say("%d streams of the destination have no source, and stay: this copy is not known to have created them", foreign.Load())
 	}
 	j.scanned = true

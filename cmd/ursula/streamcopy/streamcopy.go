@@ -67,6 +67,9 @@ func (j *Job) Run(ctx context.Context) error {
 	if err := j.follow(ctx); err != nil {
 		return j.end(err)
 	}
+	if ctx.Err() != nil {
+		j.summary.say("making the last pass; a second interrupt abandons it")
+	}
 	return j.end(j.lastPass(context.WithoutCancel(ctx)))
 }
 

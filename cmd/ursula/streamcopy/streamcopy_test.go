@@ -207,7 +207,8 @@ func TestOnlyOwnCopiesOfSourcesThatAreGoneAreDeleted(t *testing.T) {
 	for _, name := range []string{"s/own", "s/empty", "s/adopted", "s/extended"} {
 		from.do("DELETE", name, "")
 	}
-	newRun(from, to, false).finish(t, false, "4 failed", "  the source was deleted: /v1/stream/s/own\n", "use --delete")
+	newRun(from, to, false).finish(t, false, "4 failed", "  the source was deleted: /v1/stream/s/own\n", "use --delete",
+		"  has no source, and stays: /v1/stream/s/foreign\n")
 	elsewhere := newSite(t, "elsewhere", 0)
 	newRun(elsewhere, to, true).finish(t, false, "5 streams of the destination have no source")
 	expect(t, "streams", remaining(), "own empty adopted extended foreign ")

@@ -29,6 +29,7 @@ const (
 	restored  event = "the source was restored"
 	trimmed   event = "the source is trimmed"
 	removed   event = "the copy was deleted"
+	unmatched event = "has no source, and stays"
 	failed    event = "not copied"
 )
 
@@ -95,7 +96,7 @@ func (s *summary) finish(t *transfer, err error) {
 // print prints the summary. Nothing else may use it any more.
 func (s *summary) print() {
 	s.say("%d copied and verified, %d failed; %s read, %s appended", s.copied, s.failed, size(s.read), size(s.appended))
-	for _, e := range []event{deleted, recreated, restored, trimmed, removed, failed} {
+	for _, e := range []event{deleted, recreated, restored, trimmed, removed, unmatched, failed} {
 		for _, path := range slices.Sorted(maps.Keys(s.streams[e])) {
 			s.say("  %s: %s", e, path)
 		}
