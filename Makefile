@@ -32,7 +32,7 @@ BASIC := ^(TestSuite|TestSuiteFromS3|TestSDK|TestCluster|TestPythonReadsAWholeSt
 using = $(filter $(UNITS),$(shell git grep -lE '$(1)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
 
 # Packages whose tests do less with -short.
-SHORTENED = $(call using,testing\.Short|ursula/integration/scenario)
+SHORTENED = $(call using,testing\.Short|ursula/integration/scenario|pgregory.net/rapid)
 
 # The tests of this package run whole clusters in real time.
 SERVER := ursula/cmd/ursula/server
