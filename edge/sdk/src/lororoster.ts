@@ -18,6 +18,9 @@ export class LoroRoster implements Roster {
   readonly #own = new Map<string, Value>();
   readonly #deleted = new Set<string>();
   readonly #imported: Set<string>;
+  /** The keys that this client has changed since the last `state`. */
+  readonly #unsent = new Set<string>();
+  #restamping = false;
 
   constructor(private readonly store: EphemeralStore) {
     this.timeoutMs = (store as unknown as { timeout?: number }).timeout ?? defaultTimeoutMs;
@@ -30,13 +33,15 @@ export class LoroRoster implements Roster {
     const unsubscribe = this.store.subscribe(({ by, added, updated, removed }) => {
       for (const key of removed) this.#imported.delete(key);
       if (by === "timeout") return;
-      for (const key of [...added, ...updated, ...removed]) for (const keys of [this.#own, this.#deleted, this.#imported]) keys.delete(key);
+      for (const key of [...added, ...updated, ...removed]) for (const keys of [this.#own, this.#deleted, this.#imported, this.#unsent]) keys.delete(key);
       if (by === "import") {
         for (const key of [...added, ...updated]) this.#imported.add(key);
         return;
       }
       for (const key of [...added, ...updated]) this.#own.set(key, this.store.get(key));
       for (const key of removed) this.#deleted.add(key);
+      if (this.#restamping) return;
+      for (const key of [...added, ...updated, ...removed]) this.#unsent.add(key);
       changed();
     });
     this.renew(); // outranks the farewell of an earlier provider
@@ -47,8 +52,27 @@ export class LoroRoster implements Roster {
     for (const [key, value] of [...this.#own]) this.store.set(key, value);
   }
 
+  /**
+   * Gives changes the time at which they are sent. Loro ignores an update with the millisecond of the previous one, and Loro 1.8
+   * also one that was made before the previous one arrived.
+   */
+  #restamp(): void {
+    const keys = [...this.#unsent];
+    this.#unsent.clear();
+    this.#restamping = true;
+    try {
+      for (const key of keys) {
+        if (this.#own.has(key)) this.store.set(key, this.#own.get(key));
+        else if (this.#deleted.has(key)) this.store.delete(key);
+      }
+    } finally {
+      this.#restamping = false;
+    }
+  }
+
   /** A deletion is repeated until it times out. The store then encodes no entry for it. */
   state(): Uint8Array[] {
+    this.#restamp();
     return [...this.#own.keys(), ...this.#deleted].flatMap((key) => {
       const update = this.store.encode(key);
       if (update.length > 1) return [update];

@@ -1,6 +1,7 @@
 // Yjs awareness and Loro's ephemeral store.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Bucket, signUrl } from "@ursula/sdk";
 import { EphemeralStore } from "loro-crdt";
@@ -243,6 +244,18 @@ test("loro: a client's keys outlive the store's timeout until it is cut off", ne
   await sees(ben, { ann: 1, ben: 1 });
   ann.intercept = () => Promise.reject(new TypeError("offline"));
   await sees(ben, { ben: 1 });
+});
+
+test("loro: a change that is made while the last one is sent is not ignored", newer, async (t) => {
+  const { url } = bucket.stream(fresh());
+  const [ann, ben] = ["ann", "ben"].map((name) => join(t, "loro", url, name, 0));
+  for (let n = 1; n <= 10; n++) {
+    await pause(150); // so that the next change is sent at once
+    ann.intercept = (to) => void (isPresence(to) && ((ann.intercept = undefined), ann.set(n % 2 ? n : null)));
+    ann.set(-n);
+    await until(() => ann.intercept === undefined);
+    await sees(ben, n % 2 ? { ann: n, ben: 0 } : { ben: 0 });
+  }
 });
 
 test("yjs: a retained state times out as if the newcomer had been there", newer, async (t) => {
