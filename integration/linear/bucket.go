@@ -24,12 +24,28 @@ type change struct {
 	stream uint64 // its bit; 0 for the bucket
 }
 
-func estateModel() porcupine.Model {
+// estateModel explains the operations of a bucket. As with streams, one of unknown outcome that has no effect has one place only,
+// after all answers: each other place would double the search.
+func estateModel(operations []porcupine.Operation) porcupine.Model {
+	type searched struct {
+		estate
+		answers int // that are not explained yet
+	}
+	var first searched
+	for _, o := range operations {
+		if o.Input.(*change).Outcome != Unknown {
+			first.answers++
+		}
+	}
 	return porcupine.Model{
-		Init: func() any { return estate{} },
-		Step: func(s, input, _ any) (bool, any) {
-			ok, next := s.(estate).step(input.(*change))
-			return ok, next
+		Init: func() any { return first },
+		Step: func(state, input, _ any) (bool, any) {
+			s, c := state.(searched), input.(*change)
+			ok, next := s.step(c)
+			if c.Outcome != Unknown {
+				return ok, searched{next, s.answers - 1}
+			}
+			return ok && (next != s.estate || s.answers == 0), searched{next, s.answers}
 		},
 		DescribeOperation: func(input, _ any) string { return input.(*change).String() },
 	}
@@ -88,7 +104,7 @@ func (s estate) own(o *Op) (bool, estate) {
 func judgeBuckets(h *History, limit time.Duration) (v Verdict) {
 	names, changes := changesOf(h)
 	for _, bucket := range names {
-		switch result, info := porcupine.CheckOperationsVerbose(estateModel(), changes[bucket], limit); result {
+		switch result, info := porcupine.CheckOperationsVerbose(estateModel(changes[bucket]), changes[bucket], limit); result {
 		case porcupine.Illegal:
 			v.Faults = append(v.Faults, Fault{bucket, NotLinear, misfit(changes[bucket], longest(info))})
 		case porcupine.Unknown:
