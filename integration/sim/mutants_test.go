@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,7 +20,7 @@ import (
 
 var mutantTime = flag.Duration("sim.mutants", 0, "real time in which TestMutants must catch each mutant; 0 skips it")
 
-// mutantVariable names the mutant that is active in a build with all of them.
+// mutantVariable names the mutants that are active in a build with all of them, separated by spaces.
 const mutantVariable = "URSULA_SIM_MUTANT"
 
 // mutants are bugs that were fixed, as changes of today's source. testdata/mutants has a file for each:
@@ -62,7 +63,7 @@ func readMutants(t *testing.T) mutants {
 		for _, part := range parts[1:] {
 			path, change, _ := strings.Cut(part, "\n- ")
 			old, replacement, _ := strings.Cut(change, "\n+")
-			replacement = strings.NewReplacer("\n+", "\n", "MUTANT", fmt.Sprintf("(activeMutant == %q)", name)).Replace(replacement)
+			replacement = strings.NewReplacer("\n+", "\n", "MUTANT", fmt.Sprintf("activeMutants[%q]", name)).Replace(replacement)
 			if err := m.replace(path, old, replacement); err != nil {
 				t.Errorf("%s: %v", file, err)
 			}
@@ -83,8 +84,30 @@ func (m mutants) replace(path, old, replacement string) error {
 	}
 	m.sources[path] = strings.Replace(m.sources[path], old, replacement, 1)
 	dir := filepath.Dir(path)
-	m.sources[filepath.Join(dir, "mutant.go")] = fmt.Sprintf("package %s\nimport \"os\"\nvar activeMutant = os.Getenv(%q)\n", filepath.Base(dir), mutantVariable)
+	m.sources[filepath.Join(dir, "mutant.go")] = fmt.Sprintf(switchSource, filepath.Base(dir), mutantVariable)
 	return err
+}
+
+// switchSource is added to each package that has a mutant.
+const switchSource = `package %s
+
+import ("os"; "strings")
+
+var activeMutants = func() map[string]bool {
+	active := map[string]bool{}
+	for name := range strings.FieldsSeq(os.Getenv(%q)) {
+		active[name] = true
+	}
+	return active
+}()
+`
+
+// together returns a mutant that has all of the bugs.
+func together(bugs []mutant) (all mutant) {
+	for _, bug := range bugs {
+		all.name += " " + bug.name
+	}
+	return all
 }
 
 func (m mutants) all() []mutant { return slices.Concat(m.chosen, m.random) }
@@ -117,10 +140,16 @@ func TestMutants(t *testing.T) {
 		t.Fatalf("catches cannot be trusted: the control, without a mutant, failed after %v\n\t%s", control, control.failure)
 	}
 	fmt.Printf("the control passed %v\n", control)
+	// The random mutants are seldom caught, so they share a hunt. Only after a catch does each get its own.
+	shared := sync.OnceValue(func() huntResult { return hunt(t, dir, together(m.random)) })
 	missed := 0
 	for _, bug := range m.all() {
 		t.Run(bug.name, func(t *testing.T) {
 			checkRegressionTest(t, dir, bug)
+			if slices.Contains(m.random, bug) && shared().failure == "" {
+				fmt.Printf("missed in %v, together with the other random mutants: %s\n", shared(), bug.description)
+				return
+			}
 			h := hunt(t, dir, bug)
 			if h.failure != "" {
 				fmt.Printf("caught after %v: %s\n\t%s\n", h, bug.description, h.failure)
@@ -199,8 +228,8 @@ func (h huntResult) String() string {
 	return fmt.Sprintf("%d seeds and %d histories (%v)", h.seeds, h.histories, h.took.Round(time.Second))
 }
 
-// hunt alternates between the seeds of this package and, more briefly, the histories of package recovery, until one fails or
-// the time is up.
+// hunt alternates between a few histories of package recovery and, for much longer, the seeds of this package, until one fails
+// or the time is up.
 func hunt(t *testing.T, dir string, bug mutant) (h huntResult) {
 	ctx, cancel := context.WithTimeout(t.Context(), *mutantTime)
 	defer cancel()
@@ -219,10 +248,10 @@ func hunt(t *testing.T, dir string, bug mutant) (h huntResult) {
 	}
 	const seeds, histories = 30, 8 // in each round
 	for round := uint64(0); ctx.Err() == nil && h.failure == ""; round++ {
-		h.seeds += explore("integration/sim", `seed \d+: simulated`, "-test.run=^TestSeeds$", "-sim.failfast",
-			fmt.Sprint("-sim.seed=", *firstSeed+round*seeds), fmt.Sprint("-sim.seeds=", seeds), fmt.Sprint("-sim.workers=", *workers))
 		h.histories += explore("integration/recovery", `\x16--- (PASS|FAIL): TestHistories/`, "-test.run=^TestHistories$", "-test.failfast",
 			fmt.Sprint("-sim.seed=", *firstSeed+round*histories), fmt.Sprint("-sim.seeds=", histories))
+		h.seeds += explore("integration/sim", `seed \d+: simulated`, "-test.run=^TestSeeds$", "-sim.failfast",
+			fmt.Sprint("-sim.seed=", *firstSeed+round*seeds), fmt.Sprint("-sim.seeds=", seeds), fmt.Sprint("-sim.workers=", *workers))
 	}
 	h.took = time.Since(began)
 	return h
