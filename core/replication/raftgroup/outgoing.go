@@ -109,7 +109,12 @@ func (t *checkedTransport) AppendEntries(
 	if err := t.check(request); err != nil {
 		return err
 	}
-	return t.Transport.AppendEntries(id, to, request, response)
+	err := t.Transport.AppendEntries(id, to, request, response)
+	// Lost responses have the same effect, but seldom: the leader sends entries or a snapshot that the follower has already.
+	if request.PrevLogEntry > 0 && buggify.Fail("raftgroup: the leader underestimates the log of a follower") {
+		response.Success, response.LastLog = false, 0
+	}
+	return err
 }
 
 // AppendEntriesPipeline implements raft.Transport.

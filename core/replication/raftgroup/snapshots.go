@@ -253,6 +253,7 @@ func (s *incomingSnapshot) Write(b []byte) (int, error) {
 			return 0, err
 		}
 		if s.held() {
+			invariants.Mark("raftgroup: a follower has all entries of a leader's snapshot")
 			return 0, heldError{s.last.Index}
 		}
 		if s.received = newDecoder(s.store.index); s.voter {
