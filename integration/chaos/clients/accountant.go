@@ -33,7 +33,7 @@ type usage struct {
 }
 
 const (
-	maxStreams = 4
+	maxStreams = 8
 	appendSize = 100
 	maxBytes   = 5 * appendSize
 	// quotaLag is longer than a healthy cluster takes to enforce a quota.
@@ -70,7 +70,7 @@ func (a *accountant) choose(context.Context) {
 	switch choice := a.random.IntN(20); {
 	case choice == 0:
 		a.purge()
-	case choice < 5 || a.usage.Streams == 0:
+	case choice < 5 || a.usage.Streams < maxStreams-2: // so that a split is likely to move one
 		a.write(http.MethodPut, fmt.Sprint("/", a.usage.Streams), nil, a.charge("max_streams", &a.usage.Streams, 1, maxStreams))
 	case choice < 10:
 		a.write(http.MethodPost, "/0", make([]byte, appendSize), a.charge("max_bytes", &a.usage.Bytes, appendSize, maxBytes),

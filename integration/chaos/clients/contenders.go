@@ -164,9 +164,7 @@ func (c *contender) delete(ctx context.Context, o *linear.Op) {
 
 func (c *contender) close(ctx context.Context, o *linear.Op) {
 	o.Kind = linear.Close
-	c.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
-		return node.Append(ctx, o.Stream, nil, wire.Closing())
-	})
+	c.ask(ctx, o, closing(o.Stream))
 }
 
 func (c *contender) append(ctx context.Context, o *linear.Op) {

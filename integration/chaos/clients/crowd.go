@@ -133,6 +133,8 @@ func NewWith(o Options) *Crowd {
 	add("folds", newCurator(hire()))
 	add("awareness", newMover(hire()))
 	add("bucket roots", newBucketSubscriber(hire(), puller))
+	add("rivals", newRivals(hire()))
+	add("revivals", &reviver{person: hire()})
 	c.last = &plain{hire()}
 	return c
 }

@@ -9,6 +9,7 @@
 //	contested several clients create, write, close, delete and read it at once
 //	closing   created, written and closed
 //	reborn    deleted and created again
+//	revived   closed, checkpointed, and then deleted and created again
 //	fork      a fork of a lasting stream, or of a pair in another bucket
 //	heir      a fork whose source is deleted
 //	mayfly    has a TTL
@@ -23,8 +24,8 @@
 // recorder (records, epochs, trims, bootstraps), sequencer (Stream-Seq, sub-offsets, expiry times),
 // curator (compaction by key, with retention and forks),
 // accountant (usage, quotas, purges), subscriber (pull-wake and webhooks, also at the root of a bucket), inbox
-// (following a list and a prefix), mover (awareness), agent (message offsets), editor (Yjs documents), curator
-// (compaction by key) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
+// (following a list and a prefix), mover (awareness), agent (message offsets), editor (Yjs documents), rivals
+// (fencing by epochs) and pipeliner (HTTP pipelining). An answer that breaks a rule is a surprise, and is
 // reported beside the history.
 //
 // A Crowd runs all of these. A test that decides itself which requests are sent, or when, takes Clients and

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func TestTheCheckOfPipelinedAppends(t *testing.T) {
-	sent := pipelined{{true, "2_0"}, {}, {received: true}, {received: true}}
+func TestTheCheckOfALedger(t *testing.T) {
+	sent := ledger{{received: true, offset: "2_0"}, {}, {received: true}, {received: true}, {refused: true}}
 	for content, want := range map[string]string{
 		"0 1 2 3 ":   "<nil>",
 		"0 2 3 ":     "<nil>",
@@ -16,7 +16,8 @@ func TestTheCheckOfPipelinedAppends(t *testing.T) {
 		"0 1 2 3 1 ": "1 is stored twice",
 		"0 1 3 ":     "2 is lost",
 		"1 0 2 3 ":   "0 ends at 4",
-		"0 2 3 4 ":   "never sent",
+		"0 2 3 4 ":   "4 is stored, but was refused",
+		"0 2 3 5 ":   "never sent",
 	} {
 		if err := sent.check(strings.ReplaceAll(content, " ", "\n")); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", content, err, want)

@@ -23,6 +23,12 @@ func (p *person) create(ctx context.Context, o *linear.Op, fields ...wire.Field)
 	})
 }
 
+func closing(stream string) request {
+	return func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
+		return node.Append(ctx, stream, nil, wire.Closing())
+	}
+}
+
 // closer makes a stream, lets the others write for a while, and closes it. The first is
 // closed at once, so that no history is without.
 type closer struct {
@@ -56,9 +62,7 @@ func (c *closer) step(ctx context.Context) {
 // close asks once. A closer that got no answer asks again another time.
 func (c *closer) close(ctx context.Context) {
 	o := &linear.Op{Stream: c.stream, Kind: linear.Close}
-	c.ask(ctx, o, func(ctx context.Context, node *wire.Client) (wire.Reply, error) {
-		return node.Append(ctx, o.Stream, nil, wire.Closing())
-	})
+	c.ask(ctx, o, closing(o.Stream))
 	if answered(o) {
 		c.closed = c.closed || o.Outcome == linear.OK
 		c.world.ended(c.stream)
@@ -86,6 +90,58 @@ func (p *phoenix) step(ctx context.Context) {
 		p.create(ctx, &linear.Op{Stream: stream, Kind: linear.Create})
 	}
 	p.pause(ctx, 4*think)
+}
+
+// reviver closes streams, and lets them rest until edges can serve them from the object store. Then it creates each anew through
+// one server, and sends a long append through any. That server must not check the append against the closed stream.
+type reviver struct {
+	person
+	resting []dormant // oldest first
+}
+
+type dormant struct {
+	stream string
+	since  time.Time
+}
+
+const (
+	maxDormant = 12
+	// dormancy is longer than an edge takes to load a checkpoint.
+	dormancy = 15 * time.Second
+)
+
+// step gives up a stream after a request without an answer, which keeps its history short.
+func (r *reviver) step(ctx context.Context) {
+	defer r.pause(ctx, 20*think)
+	var stream string
+	server := r.anyNode()
+	succeeds := func(node int, o linear.Op, send request) bool {
+		o.Stream = stream
+		r.try(ctx, node, &o, send)
+		r.world.notes.add(o)
+		return o.Outcome == linear.OK
+	}
+	create := func(ctx context.Context, node *wire.Client) (wire.Reply, error) { return node.Create(ctx, stream, nil) }
+	switch {
+	case len(r.resting) > 0 && time.Since(r.resting[0].since) >= dormancy:
+		stream, r.resting = r.resting[0].stream, r.resting[1:]
+		remove := func(ctx context.Context, node *wire.Client) (wire.Reply, error) { return node.Delete(ctx, stream) }
+		long := linear.Op{Stream: stream, Kind: linear.Append, Token: r.token(), Size: longBody + r.size()}
+		if !succeeds(server, linear.Op{Kind: linear.Delete}, remove) || !succeeds(server, linear.Op{Kind: linear.Create}, create) ||
+			!succeeds(r.anyNode(), long, write(&long)) {
+			return
+		}
+		r.world.notes.count(kindRevival)
+	case len(r.resting) < maxDormant:
+		if stream = r.world.name("revived"); !succeeds(server, linear.Op{Kind: linear.Create}, create) {
+			return
+		}
+	default:
+		return
+	}
+	if succeeds(server, linear.Op{Kind: linear.Close}, closing(stream)) {
+		r.resting = append(r.resting, dormant{stream, time.Now()})
+	}
 }
 
 // forker reads a lasting stream and forks it at the end of what it read. A fork of a pair crosses buckets.

@@ -123,6 +123,8 @@ const (
 	kindBucketDelete = "delete of a bucket"
 	kindRecords      = "read by record"
 	kindStaleEpoch   = "refused stale epoch"
+	kindNewEpoch     = "append in a new epoch"
+	kindRevival      = "long append to a revived stream"
 	kindTrim         = "trim"
 	kindBootstrap    = "bootstrap"
 	kindTrimmedFork  = "fork during a trim"
@@ -157,7 +159,7 @@ func Kinds() []string {
 		kindMessageOffsets, kindYjs, kindTrimmedYjs,
 		kindSeq, kindStaleSeq, kindSubOffset, kindExpiresAt, kindClaim, kindAck, kindRelease, kindFenced, kindWebhook, kindCallback, kindRoot,
 		kindFollowList, kindFollowPrefix, kindPipeline, kindSeqPipeline,
-		kindFold, kindTrimmedFold, kindAwareness,
+		kindFold, kindTrimmedFold, kindAwareness, kindNewEpoch, kindRevival,
 	}
 }
 

@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"strconv"
-	"strings"
 
 	"ursula/integration/wire"
 )
@@ -18,7 +16,7 @@ type pipeliner struct {
 	kind     string
 	producer bool
 	next     int // the first append of the next pipeline
-	sent     pipelined
+	sent     ledger
 }
 
 // maxPipeline is small enough for a server that commits the appends one by one to answer within the timeout.
@@ -29,7 +27,7 @@ func newPipeliner(p person, producer bool) *pipeliner {
 	if producer {
 		c.stream, c.kind = "pipelined/producer", kindSeqPipeline
 	}
-	c.plan, c.finish = c.choose, c.verify
+	c.plan, c.finish = c.choose, func() { c.verify(c.stream, &c.sent) }
 	c.then(http.MethodPut, c.stream, nil, c.expect("", http.StatusCreated, http.StatusOK))
 	return c
 }
@@ -39,7 +37,7 @@ func (c *pipeliner) choose(context.Context) {
 		c.queue = append(c.queue, task{"pipeline to " + c.stream, c.send, c.accept})
 	}
 	if c.chance(8) {
-		c.verify()
+		c.finish()
 	}
 }
 
@@ -95,51 +93,4 @@ func (c *pipeliner) record(first int, replies []wire.Reply) {
 	for c.next < len(c.sent) && (!c.producer || c.sent[c.next].received) {
 		c.next++
 	}
-}
-
-func (c *pipeliner) verify() {
-	read := func(ctx context.Context, node *wire.Client) (wire.Reply, error) { return node.ReadAll(ctx, c.stream) }
-	c.queue = append(c.queue, task{"GET " + c.stream, read, func(reply wire.Reply) error {
-		if !reply.OK() {
-			return errAnswer
-		}
-		return c.sent.check(string(reply.Body))
-	}})
-}
-
-// pipelined holds what is known about each append that was sent, by its number.
-type pipelined []acknowledgement
-
-type acknowledgement struct {
-	received bool
-	offset   string // after the append; empty if it was only acknowledged as a duplicate
-}
-
-// check compares a stream's content with the acknowledgements. An unacknowledged append may be missing, or be stored late.
-func (sent pipelined) check(content string) error {
-	stored, last, end := make([]bool, len(sent)), -1, int64(0)
-	for line := range strings.Lines(content) {
-		end += int64(len(line))
-		n, err := strconv.Atoi(strings.TrimSuffix(line, "\n"))
-		if err != nil || n < 0 || n >= len(sent) {
-			return fmt.Errorf("%w: the line %q was never sent", errAnswer, line)
-		}
-		switch at, _ := wire.Position(sent[n].offset); {
-		case stored[n]:
-			return fmt.Errorf("%w: pipelined append %d is stored twice", errAnswer, n)
-		case sent[n].received && n < last:
-			return fmt.Errorf("%w: pipelined append %d is stored after %d", errAnswer, n, last)
-		case sent[n].offset != "" && at != end:
-			return fmt.Errorf("%w: pipelined append %d ends at %d, but its response said %s", errAnswer, n, end, sent[n].offset)
-		case sent[n].received:
-			last = n
-		}
-		stored[n] = true
-	}
-	for n, ack := range sent {
-		if ack.received && !stored[n] {
-			return fmt.Errorf("%w: pipelined append %d is lost", errAnswer, n)
-		}
-	}
-	return nil
 }
