@@ -39,7 +39,11 @@ func newEpisodes(c *Cluster, w witness) *episodes {
 	if c.Plan.Steady { // more requests are in flight for the faults of single calls to strike
 		single += 2
 	}
-	return &episodes{c, w, r, c.chooseFaults("fault", faults(), lasting), c.chooseFaults("fault", callFaults(), single)}
+	var extra []string
+	if hasEdgesWithStore(c) && c.uses(faultPrefix+cutOffFault, 2) { // it makes an edge answer from the store
+		extra = append(extra, cutOffFault)
+	}
+	return &episodes{c, w, r, c.chooseFaults("fault", faults(), lasting, extra...), c.chooseFaults("fault", callFaults(), single)}
 }
 
 // run runs episodes, with pauses between them, until ctx ends or the simulation fails.
@@ -92,15 +96,15 @@ func (c *Cluster) requireRecovery() {
 	}
 }
 
-// chooseFaults returns n of the faults that apply to the cluster.
-func (c *Cluster) chooseFaults(category string, all []fault, n int) []fault {
+// chooseFaults returns n of the faults that apply to the cluster, and the extra ones.
+func (c *Cluster) chooseFaults(category string, all []fault, n int, extra ...string) []fault {
 	var names []string
 	for _, f := range all {
 		if f.applies(c) {
 			names = append(names, f.name)
 		}
 	}
-	names = c.choose(category, n, names)
+	names = append(c.choose(category, n, names), extra...)
 	return slices.DeleteFunc(all, func(f fault) bool { return !slices.Contains(names, f.name) })
 }
 

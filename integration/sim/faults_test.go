@@ -32,6 +32,8 @@ func hasStore(c *Cluster) bool {
 	return slices.ContainsFunc(c.Nodes(), func(s *Server) bool { return s.Config.Cold.Store.Shared() })
 }
 
+func hasEdgesWithStore(c *Cluster) bool { return c.Plan.Edges > 0 && hasStore(c) }
+
 // faults returns the faults of machines, disks, links and the whole object store.
 func faults() []fault {
 	peers := hasPeers
@@ -51,12 +53,12 @@ func faults() []fault {
 
 		{"partition", peers, onLinks(rule{hold: true}, (*incident).halves)},
 		{"broken links", peers, onLinks(rule{hold: true}, (*incident).someLinks)},
-		{"cut-off edge", func(c *Cluster) bool { return c.Plan.Edges > 0 }, onLinks(rule{refuse: true}, (*incident).edgeLinks)},
+		{cutOffFault, func(c *Cluster) bool { return c.Plan.Edges > 0 }, onLinks(rule{refuse: true}, (*incident).edgeLinks)},
 		{"connection resets", nil, (*incident).resetConnections},
 	}...)
 }
 
-const damagedIndexFault = "damaged index"
+const damagedIndexFault, cutOffFault = "damaged index", "cut-off edge"
 
 // nodeFaults returns those faults that can be confined to one node, and can last for any time.
 func nodeFaults() []fault {

@@ -84,6 +84,16 @@ func newLoad(c *Cluster) (*load, error) {
 		count, l.steps, l.rate = pick(r, 1, 2, 3, 4), 10, pick(r, 40, 80)
 		extra["contenders"], extra["bulk"] = 1, 4
 	}
+	// Few seeds can meet these situations at all, so they must not also be rare among them.
+	if c.Plan.Steady {
+		extra["rivals"] = 2 // a forwarded command is resent
+	}
+	if c.Plan.Nodes > 3 {
+		extra["usage"] = 2 // a group splits during a request to all groups
+	}
+	if hasEdgesWithStore(c) {
+		extra["revivals"] = 2
+	}
 	roles := c.choose("client", count, clients.Roles())
 	for role, n := range extra {
 		if !slices.Contains(roles, role) && c.uses("client/"+role, n) {
