@@ -3,8 +3,11 @@ package node
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ursula/core/node/fork"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
@@ -42,6 +45,28 @@ func TestAForkIsNotTooLargeForOtherNodes(t *testing.T) {
 		create := stream.Command{Op: stream.OpCreate, Name: "v1/fork", Data: []byte("x"), Fork: &stream.Fork{}}
 		if _, err := c.peers[0].writer.resolver.InheritSnapshot(t.Context(), &create, &source); !errors.Is(err, stream.ErrForkSize) {
 			t.Error(err)
+		}
+	})
+}
+
+// A fork takes several commands, and the leader may change between any two of them.
+func TestAForkWaitsForALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, step := range []stream.Op{stream.OpRetain, stream.OpActivate} {
+			election := &interruption{op: step, err: group.ErrNoLeader}
+			n := openInterrupted(t, election)
+			source, fork := inGroup(n, 0, "source"), inGroup(n, 1, "fork")
+			mustCreate(t, n, creation(source, octets))
+			election.hold.Store(true)
+			election.armed.Store(true)
+			time.AfterFunc(3*time.Second, func() { election.armed.Store(false) })
+			mustCreate(t, n, forking(n, fork, source, stream.CurrentTail, 0))
+
+			election.armed.Store(true)
+			if _, err := n.Create(t.Context(), forking(n, inGroup(n, 1, "late"), source, stream.CurrentTail, 0)); !errors.Is(err, group.ErrNoLeader) {
+				t.Errorf("without any leader: %v", err)
+			}
+			closeNode(t, n)
 		}
 	})
 }

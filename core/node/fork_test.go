@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,7 @@ type interrupted struct {
 type interruption struct {
 	op    stream.Op
 	after bool
+	err   error // errInterrupted if it is nil
 	armed atomic.Bool
 	hold  atomic.Bool // the command fails every time
 }
@@ -51,7 +53,7 @@ func (e *interrupted) Propose(ctx context.Context, c *stream.Command) (stream.Re
 			return r, err
 		}
 	}
-	return stream.Result{}, errInterrupted
+	return stream.Result{}, cmp.Or(e.err, errInterrupted)
 }
 
 // sagaSteps are the commands of a fork's life, in both of its groups.

@@ -19,6 +19,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/base/dirty"
 	"ursula/core/base/feature"
 	"ursula/core/base/keyed"
@@ -89,10 +90,16 @@ type Driver struct {
 // NewDriver returns a driver. Its background work starts with Run.
 func NewDriver(o Options) *Driver { return &Driver{o: o, dirty: dirty.NewSet[uint32]()} }
 
-// Complete drives a fork until it needs no more copying, for at most CopyTimeout and one turn.
+// A creation waits for a leader as long as any other write does, and asks at this interval.
+const leaderTimeout, leaderPause = 10 * time.Second, 25 * time.Millisecond
+
+// Complete drives a fork until it needs no more copying, for at most CopyTimeout and one turn. The fork's group may change its
+// leader or split meanwhile.
 func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
-	for end := time.Now().Add(CopyTimeout); time.Now().Before(end); {
-		if result, err := d.Drive(ctx, name, f); !errors.Is(err, stream.ErrPending) {
+	for began := time.Now(); time.Since(began) < CopyTimeout; {
+		result, err := d.Drive(ctx, name, f)
+		electing := errors.Is(err, group.ErrNoLeader) && time.Since(began) < leaderTimeout && backoff.Sleep(ctx, leaderPause) == nil
+		if !electing && !errors.Is(err, stream.ErrPending) {
 			return result, err
 		}
 	}

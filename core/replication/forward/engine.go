@@ -155,8 +155,8 @@ func (r *retries) pause(ctx context.Context, changed <-chan struct{}) bool {
 	return time.Now().Before(r.end)
 }
 
-// Drive asks the leader to finish creating a pending (not yet visible) fork. It does not retry if the leader changes or
-// the call fails, because every new leader finishes its group's pending forks by itself.
+// Drive asks the leader to finish creating a pending (not yet visible) fork. It does not retry, because this node may
+// be the next leader. Every new leader also finishes its group's pending forks by itself.
 func (e *Engine) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	leader, _ := e.leader()
 	if leader == e.self {
