@@ -6,14 +6,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// reviser is a transport that lets the engine rewrite incoming vote requests (see admitCandidate).
-type reviser interface {
-	// ReviseVoteRequests makes the transport pass each vote or pre-vote request through the given function before Raft
-	// gets it. Raft gets the function's result in place of the request. The function must not modify the original
-	// request.
-	ReviseVoteRequests(revise func(request any) any)
-}
-
 // admitCandidate rewrites an incoming vote or pre-vote request, so that Raft considers a candidate that it would
 // wrongly refuse (see admittedID).
 //

@@ -338,7 +338,7 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	snapshots.setSender(e.raft)
 	e.tail.open()
 	if r, ok := o.Transport.(reviser); ok {
-		r.ReviseVoteRequests(e.admitCandidate)
+		r.ReviseRequests(e.revise)
 	}
 	if store, ok := o.Snapshots.(*childSnapshots); ok {
 		e.done.Go(func() { e.storeFirst(store, half.Snapshot()) })

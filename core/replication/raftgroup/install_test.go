@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/rafttest"
 )
 
 // A snapshot that was overtaken by entries on its way changes nothing: what the
@@ -44,7 +45,44 @@ func TestAnOvertakenSnapshotIsNotInstalled(t *testing.T) {
 	})
 }
 
-// A follower has got a snapshot from a former leader that goes further than the leader's, and
+// Each write that fails on a follower makes the leader go back by an entry, until it is before the follower's log. A leader that has
+// just restarted cannot take a later snapshot without that follower's vote for a commit.
+func TestALeaderFindsTheLogOfAFollowerWithALaterSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTrailing(t, 1, "a", "b", "c")
+		c.create()
+		disk := c.tighten("b")
+		for _, compacting := range []string{"a", "b"} {
+			_, leader := c.leader()
+			for range 100 {
+				propose(t, leader, *appended("v1/a", compacting))
+			}
+			c.settle()
+			c.compact(compacting)
+		}
+		c.close()
+		disk.full.Store(true)
+		c.restart("a")
+		c.restart("b")
+		time.Sleep(time.Minute)
+		if disk.refused.Load() < 2 {
+			t.Error("the leader did not go back")
+		}
+		disk.full.Store(false)
+		time.Sleep(time.Minute)
+		_, leader := c.leader("a", "b")
+		propose(t, leader, *appended("v1/a", "z"))
+		c.agree(strings.Repeat("a", 100) + strings.Repeat("b", 100) + "z")
+		c.close()
+	})
+}
+
+// unrevised is the transport of a release that passes AppendEntries requests to Raft as they are.
+type unrevised struct{ *rafttest.Transport }
+
+func (unrevised) ReviseRequests(func(any) any) {}
+
+// A follower of release 0.4 has got a snapshot from a former leader that goes further than the leader's, and
 // nothing of what leads there: it refuses the leader's, and what the leader sends behind
 // that does not continue what it has. The leader takes a new one.
 func TestASnapshotIsTakenAnewForWhoHasALaterOne(t *testing.T) {
@@ -53,6 +91,9 @@ func TestASnapshotIsTakenAnewForWhoHasALaterOne(t *testing.T) {
 		c.create()
 		id, leader := c.leader()
 		former, away := c.others(id)[0], c.others(id)[1]
+		c.stop(away)
+		c.nodes[away].wrap = func(t *rafttest.Transport) raftgroup.Transport { return unrevised{t} }
+		c.restart(away)
 		c.net.Cut(func(from, to string) bool {
 			return from != "elsewhere" && to != "elsewhere" && (from == away || to == away)
 		})

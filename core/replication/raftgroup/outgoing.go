@@ -110,8 +110,8 @@ func (t *checkedTransport) AppendEntries(
 		return err
 	}
 	err := t.Transport.AppendEntries(id, to, request, response)
-	// Lost responses have the same effect, but seldom: the leader sends entries or a snapshot that the follower has already.
-	if request.PrevLogEntry > 0 && buggify.Fail("raftgroup: the leader underestimates the log of a follower") {
+	// Lost responses and failed writes have the same effect, but seldom: the leader sends what the follower has already.
+	if err == nil && response.Success && request.PrevLogEntry > 0 && buggify.Fail("raftgroup: the leader underestimates the log of a follower") {
 		response.Success, response.LastLog = false, 0
 	}
 	return err

@@ -138,7 +138,7 @@ func (w *snapshotStore) setSender(r *raft.Raft) {
 // has sent the snapshot more times than it has followers. renew is called whenever Raft opens a snapshot, usually to
 // send it. That send still uses the old snapshot.
 //
-// A follower gets stuck like this:
+// A follower of release 0.4 or earlier, which lacks Engine.skipCompacted, gets stuck like this:
 //  1. It already has a later snapshot, from a former leader. So it does not install this leader's snapshot.
 //  2. The leader goes on to send the entries after its own snapshot. That request names the snapshot's last entry as
 //     the previous entry.

@@ -27,7 +27,7 @@ type Group struct {
 
 	heartbeat atomic.Pointer[func(raft.RPC)]
 	check     atomic.Pointer[func() error]
-	revise    atomic.Pointer[func(any) any] // see ReviseVoteRequests
+	revise    atomic.Pointer[func(any) any] // see ReviseRequests
 	term      atomic.Uint64                 // in which the main loop last followed or voted; 0 while it may be a candidate
 
 	mu     sync.Mutex // serializes what puts into given and consumer
@@ -116,8 +116,8 @@ func (g *Group) Inject(rpc raft.RPC) bool {
 // check fails, the peer gets its error instead. check may wait for the disk.
 func (g *Group) CheckResponses(check func() error) { g.check.Store(&check) }
 
-// ReviseVoteRequests has the group pass each vote or pre-vote request of a peer through revise before Raft gets it.
-func (g *Group) ReviseVoteRequests(revise func(request any) any) { g.revise.Store(&revise) }
+// ReviseRequests has the group pass each request of a peer through revise before Raft gets it, except heartbeats and snapshots.
+func (g *Group) ReviseRequests(revise func(request any) any) { g.revise.Store(&revise) }
 
 // checked returns the response that may be sent in place of r.
 func (g *Group) checked(r raft.RPCResponse) raft.RPCResponse {

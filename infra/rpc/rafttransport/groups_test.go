@@ -212,13 +212,16 @@ func TestAClosedGroupAnswersWhatItOwes(t *testing.T) {
 	})
 }
 
-func TestOnlyVoteRequestsAreRevised(t *testing.T) {
+func TestRequestsAreRevised(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := pair(t)
 		followUntilTheEnd(t, two.Group(7))
-		two.Group(7).ReviseVoteRequests(func(request any) any {
-			if _, ok := request.(*raft.RequestPreVoteRequest); ok {
+		two.Group(7).ReviseRequests(func(request any) any {
+			switch request.(type) {
+			case *raft.RequestPreVoteRequest:
 				return &raft.RequestPreVoteRequest{Term: 8}
+			case *raft.AppendEntriesRequest:
+				return &raft.AppendEntriesRequest{Term: 7}
 			}
 			return &raft.RequestVoteRequest{Term: 9}
 		})
@@ -228,7 +231,7 @@ func TestOnlyVoteRequestsAreRevised(t *testing.T) {
 			g.RequestPreVote("2", "2", &raft.RequestPreVoteRequest{RPCHeader: header("1"), Term: 3}, pre),
 			g.AppendEntries("2", "2", &raft.AppendEntriesRequest{RPCHeader: header("1"), Term: 3, PrevLogEntry: 1, PrevLogTerm: 1}, entries),
 		)
-		if err != nil || vote.Term != 9 || pre.Term != 8 || entries.Term != 3 {
+		if err != nil || vote.Term != 9 || pre.Term != 8 || entries.Term != 7 {
 			t.Errorf("the peer answered in the terms %d, %d and %d: %v", vote.Term, pre.Term, entries.Term, err)
 		}
 	})

@@ -28,7 +28,7 @@ func (t *Transport) receive(c *transport.Conn, m transport.Message) error {
 	if err := message.Decode(m.Own(), []byte(c.Peer().Node), command); err != nil {
 		return err
 	}
-	if revise := g.revise.Load(); revise != nil && (m.Kind == message.KindVote || m.Kind == message.KindPreVote) {
+	if revise := g.revise.Load(); revise != nil {
 		command = (*revise)(command)
 	}
 	if buggify.Fail("rafttransport: the queue has no room for a request") || !g.give(given{conn: c, header: m.Header, size: len(m.Body())}, command) {

@@ -57,9 +57,8 @@ func (t *Transport) Inject(rpc raft.RPC) bool {
 // error, the transport returns that error instead of the response.
 func (t *Transport) CheckResponses(check func() error) { t.check.Store(&check) }
 
-// ReviseVoteRequests lets the given function rewrite incoming vote and pre-vote requests before Raft gets them. The
-// function is also called with requests of every other kind, and must return those unchanged.
-func (t *Transport) ReviseVoteRequests(revise func(request any) any) { t.revise.Store(&revise) }
+// ReviseRequests lets the given function rewrite incoming requests before Raft gets them.
+func (t *Transport) ReviseRequests(revise func(request any) any) { t.revise.Store(&revise) }
 
 // Close implements raft.WithClose. It makes this endpoint unreachable.
 func (t *Transport) Close() error {
