@@ -30,7 +30,8 @@ shared=(--peers "${peers:1}")
 
 if ((count > 5)); then
     echo "Starting the S3 server that more than five nodes need. The first time, this builds it, which takes minutes."
-    gateway=$(cd "$here/s3server/versitygw" && go tool -n versitygw)
+    make --no-print-directory -C "$here/.." s3-server
+    gateway=$here/../bin/versitygw
     export AWS_ACCESS_KEY_ID=cluster AWS_SECRET_ACCESS_KEY=cluster-secret AWS_REGION=us-east-1
     mkdir -p "$data/s3/cluster"
     "$gateway" --port 127.0.0.1:4397 --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY" --quiet \

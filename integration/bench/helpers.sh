@@ -129,7 +129,8 @@ with_s3() {
         local root=$work/0 priority=()
         if [[ ${remote_s3:-} ]]; then root=$tmpfs/0 priority=(chrt --idle 0); fi
         mkdir -p "$root/bench"
-        launch 0 "${priority[@]}" "$(go -C integration/s3server/versitygw tool -n versitygw)" --port "$(address 0)" --quiet \
+        make --no-print-directory s3-server
+        launch 0 "${priority[@]}" bin/versitygw --port "$(address 0)" --quiet \
             --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY" posix "$root"
         await 0 curl -s "$(address 0)"
     fi
