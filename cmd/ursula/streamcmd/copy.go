@@ -40,6 +40,7 @@ rest exactly once. It prints a line for each stream, with the name and the last 
 
 A source that was deleted, recreated or restored is listed in the summary. If its copy no longer matches, the copy stays and the
 exit status is 1. With --delete, such a copy is deleted or replaced, if this command created it and nobody else appended to it.
+Keep SRC the same in all runs, with its host: a run through another URL counts as somebody else. Empty copies of earlier runs may stay.
 
 With --list or --prefix, names are appended to SRC and DST. URSULA_TOKEN is for DST's server; give another server's token in
 URSULA_SOURCE_TOKEN.`,

@@ -122,7 +122,7 @@ func (j *Job) findOrphans(ctx context.Context) error {
 	case err != nil:
 		j.summary.say("sources that were deleted before this run are not reported: %v", err)
 	case foreign.Load() > 0:
-		j.summary.say("%d streams of the destination have no source, and stay: this copy is not known to have created them", foreign.Load())
+		j.summary.say("%d streams of the destination have no source, and stay: this command is not known to have created them from this URL", foreign.Load())
 	}
 	j.scanned = true
 	return nil

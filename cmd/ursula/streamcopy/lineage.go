@@ -35,9 +35,9 @@ const lostItsData = "the source may have lost its data: its bucket is gone, or i
 func (l *lineage) checkDeletion(ctx context.Context, target head, vanished bool) error {
 	switch {
 	case !l.origin.made:
-		return obstacle("this copy is not known to have created it, so delete it yourself")
+		return obstacle("this command is not known to have created it from this URL, so delete it yourself")
 	case !l.origin.covers(target):
-		return obstacle("it has data that may not be the source's, so check it and delete it yourself")
+		return obstacle("it has data that may not be the source's, or that was copied through another URL, so check it and delete it yourself")
 	case l.alike:
 		return obstacle("it may be the source itself, which takes a listing on both sides to rule out")
 	case l.rebuilt:
