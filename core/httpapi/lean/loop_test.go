@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ursula/core/httpapi/async"
 	"ursula/core/httpapi/conns"
@@ -23,6 +24,16 @@ func (b *bench) visitLoops() {
 		c.send(getRoot)
 		c.expect("lean", "/ ")
 		_ = c.Close()
+	}
+}
+
+// awaitHandOvers returns when the server has no connection left. It forgets one only after net/http has accepted it, and
+// a shutdown before that closes it if it is idle.
+func (b *bench) awaitHandOvers() {
+	for left := 1; left > 0; time.Sleep(time.Millisecond) {
+		b.lean.mu.Lock()
+		left = len(b.lean.conns)
+		b.lean.mu.Unlock()
 	}
 }
 
@@ -333,6 +344,7 @@ func TestReclaim(t *testing.T) {
 		}
 		c.send(chunked("/s", "x"))
 		c.expect("net/http", "/s x")
+		b.awaitHandOvers()
 		if err := b.lean.Shutdown(t.Context()); err != nil {
 			t.Fatal(err)
 		}
