@@ -46,7 +46,7 @@ func TestAnOvertakenSnapshotIsNotInstalled(t *testing.T) {
 }
 
 // Each write that fails on a follower makes the leader go back by an entry, until it is before the follower's log. A leader that has
-// just restarted cannot take a later snapshot without that follower's vote for a commit.
+// just restarted cannot take a later snapshot until that follower lets it commit.
 func TestALeaderFindsTheLogOfAFollowerWithALaterSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrailing(t, 1, "a", "b", "c")
