@@ -35,9 +35,9 @@ func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 func (t *Transport) AppendEntries(
 	_ raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
-	last := request.PrevLogEntry + uint64(len(request.Entries))
-	request.LeaderCommitIndex = min(request.LeaderCommitIndex, last)
-	return call(t, to, request, nil, response)
+	sent := *request // Raft reuses the request after a timeout, when the peer may not have handled it yet
+	sent.LeaderCommitIndex = min(sent.LeaderCommitIndex, sent.PrevLogEntry+uint64(len(sent.Entries)))
+	return call(t, to, &sent, nil, response)
 }
 
 // RequestVote implements raft.Transport.
