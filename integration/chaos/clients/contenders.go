@@ -30,6 +30,7 @@ type contested struct {
 	name      string
 	ready     bool // all contenders may use it
 	ops, open int  // open counts the writes of unknown outcome
+	backdated int  // reads that count as invoked edgeLag earlier
 
 	rests   time.Time // since when
 	renewal time.Time // if it has a TTL: until then it gets only HEAD requests, which do not renew it
@@ -40,6 +41,8 @@ const (
 	// The operations on one contested stream, and the writes of unknown outcome among them. Each of the latter
 	// can double the search.
 	maxContestedOps, maxContestedOpen = 120, 4
+	// On a fast network, all backdated reads of a stream overlap, and each can double the search too.
+	maxBackdated = 12
 	// edgeLag is how long an edge may serve a closed stream from the object store after its deletion.
 	edgeLag = time.Second
 )
@@ -82,7 +85,7 @@ func (a *arena) take(p *person) (s *contested, fresh bool) {
 			a.streams[i], a.resting = oldest, a.resting[1:]
 		}
 	}
-	if s = a.streams[i]; s == nil || s.ops >= maxContestedOps || s.open >= maxContestedOpen {
+	if s = a.streams[i]; s == nil || s.ops >= maxContestedOps || s.open >= maxContestedOpen || s.backdated >= maxBackdated {
 		sort := "contested"
 		if a.ttl > 0 {
 			sort = "mayfly"
@@ -117,6 +120,8 @@ func (a *arena) note(s *contested, o *linear.Op) {
 		s.ops = max(s.ops, maxContestedOps-3*contenders)
 	case o.Outcome == linear.Unknown && o.Kind != linear.Head && o.Kind != linear.Read:
 		s.open++
+	case o.Closed && (o.Kind == linear.Head || o.Kind == linear.Read) && o.Returned-o.Invoked >= edgeLag:
+		s.backdated++
 	}
 }
 
