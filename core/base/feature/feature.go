@@ -39,12 +39,16 @@ const (
 	// bucket settings that depend on them.
 	Applications = 4
 
-	// Recovery changes these rules:
+	// Recovery (release 0.5) changes these rules:
 	//   - a stream that was too large to be folded can get a fold again;
 	//   - the links of subscriptions record skipped bytes;
 	//   - temporary producers outlive a jump of the clock.
 	Recovery = 5
 
+	// Workers adds the worker extension of subscriptions, whose records hold attempts, the length of a lease, and
+	// whether closes are reported. It changes no rule of the state machine.
+	Workers = 6
+
 	// Newest is the highest feature version that this build supports.
-	Newest = Recovery
+	Newest = Workers
 )
