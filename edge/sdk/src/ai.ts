@@ -2,8 +2,9 @@
 //
 // The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can start over after any failure and skip
 // what it has, and it can tell a complete answer from a cut one.
+import type { FetchError } from "@durable-streams/client";
 import { now } from "./clock.js";
-import { hasStatus } from "./errors.js";
+import { asError, hasCode, hasStatus, UrsulaError } from "./errors.js";
 import { Gatherer } from "./gatherer.js";
 import type { Cancel, Stream } from "./index.js";
 
@@ -28,6 +29,9 @@ interface Stored extends Chunk {
 const contentType = "application/json";
 const failed: Stored = { type: "error", errorText: "The answer failed.", last: true };
 
+/** What a reader delivers in the place of the last chunk if the stream was closed without one. */
+const stopped: Stored = { type: "error", errorText: "The answer was stopped.", last: true };
+
 /** The type of the first chunk, of heartbeats and of a regular end. Being transient data, they are no part of the message. */
 const markType = "data-ursula";
 const heartbeatMs = 2000;
@@ -35,6 +39,9 @@ const silenceMs = 3 * heartbeatMs;
 
 /** A reader waits in steps of this length. A step that takes longer, as in a frozen or sleeping page, counts only this much. */
 const stepMs = 1000;
+
+/** An end of a connection that comes this soon after its last chunk was part of the same response. */
+const sameResponseMs = 10;
 
 /** The chunks whose `delta` a user reads. The first of each type is sent at once. */
 const textTypes = ["text-delta", "reasoning-delta"];
@@ -47,11 +54,11 @@ const timedOut = Symbol("timed out");
 /** Waits for `work`, but no longer than `ms`, and throws when the signal aborts. */
 async function within<T>(ms: number, work: Promise<T>, signal?: AbortSignal): Promise<T | typeof timedOut> {
   let stop = (): void => undefined;
-  const stopped = new Promise<typeof timedOut>((resolve) => (stop = resolve.bind(null, timedOut)));
+  const expired = new Promise<typeof timedOut>((resolve) => (stop = resolve.bind(null, timedOut)));
   const timer = setTimeout(stop, signal?.aborted ? 0 : ms);
   signal?.addEventListener("abort", stop);
   try {
-    const result = await Promise.race([work, stopped]);
+    const result = await Promise.race([work, expired]);
     signal?.throwIfAborted();
     return result;
   } finally {
@@ -88,6 +95,9 @@ export interface WriteOptions extends Cancel {
  * stored once, and appends are retried until the signal aborts. If the source throws or a chunk cannot be stored, readers get the
  * chunks before it and an error chunk without the details. Then, and if an append is refused or the signal aborts, the source is
  * cancelled, and the promise rejects.
+ *
+ * To stop an answer from anywhere, close its stream: within 2 s and `gatherMs`, the call rejects with the code `stream-closed`.
+ * If the answer is open and has had another writer, the code is `record-mismatch`. After an abort the stream stays open.
  */
 export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk>, { gatherMs = 100, signal }: WriteOptions = {}): Promise<void> {
   // A longer interval would hold back heartbeats, and readers would take the writer for dead.
@@ -188,6 +198,11 @@ function discard(attempt: Promise<ReadableStream | null>): void {
   attempt.then((late) => late?.cancel()).catch(() => undefined);
 }
 
+/** Returns the server's refusal in an error of the official client. The transport may have its own copy of that class. */
+const refusalIn = (error: unknown): UrsulaError | undefined => (asError(error).name === "FetchError" ? UrsulaError.from(error as FetchError) : undefined);
+
+const gone = (): Error => new Error("The answer no longer exists.");
+
 /** Reads one answer over as many connections as it takes. Each connection starts at the first chunk. */
 class Reader<C extends Chunk> {
   readonly #cancel = new AbortController();
@@ -195,6 +210,14 @@ class Reader<C extends Chunk> {
   readonly #giveUpMs: number;
   #connection: ReadableStreamDefaultReader<C> | undefined;
   #next = 0;
+  /** A connection has been open, so the stream has existed. */
+  #found = false;
+  /** The connection has had a new chunk. */
+  #fruitful = false;
+  /** When the connection was opened, or had its last chunk. */
+  #heardAt = 0;
+  /** `#idleMs` when a connection first ended without an error and without a new chunk, if every connection since has done so. */
+  #endingSince: number | undefined;
   /** How long it has waited since the last new chunk, while the page was running. */
   #idleMs = 0;
   #failures = 0;
@@ -247,7 +270,7 @@ class Reader<C extends Chunk> {
         this.#report(true);
         if (this.#idleMs >= this.#giveUpMs) throw this.#lost();
       }
-      this.#connection = stream.getReader();
+      this.#use(stream);
     } catch (error) {
       discard(sent);
       // A plain Error is final: the transport reports the backend's refusal so. After a network error the answer may have begun.
@@ -258,7 +281,7 @@ class Reader<C extends Chunk> {
   /** Returns the next chunk of the model, or the last chunk of the stream. */
   async #read(): Promise<Stored> {
     for (;;) {
-      if (!this.#connection && !(await this.#connect())) throw new Error("The answer no longer exists.");
+      if (!this.#connection && !(await this.#connect())) throw gone();
       const stored = await this.#receive();
       if (!stored) continue;
       const { seq, ...chunk } = stored;
@@ -268,6 +291,7 @@ class Reader<C extends Chunk> {
       if (seq < this.#next) continue;
       this.#next++;
       this.#idleMs = this.#failures = 0;
+      [this.#fruitful, this.#endingSince] = [true, undefined];
       this.#report(false);
       if (chunk.type !== markType) return chunk;
     }
@@ -280,18 +304,47 @@ class Reader<C extends Chunk> {
     this.request = withAnswer(this.request, answer);
   }
 
-  /** Returns nothing, and disconnects, if the connection fails, ends or falls silent. */
+  /** Returns nothing, and disconnects, if the connection fails, ends or falls silent while the answer may go on. */
   async #receive(): Promise<Stored | undefined> {
     try {
       const next = this.#connection && (await this.#wait(silenceMs, this.#connection.read()));
-      if (next === timedOut) this.#report(true);
-      else if (next?.value) return next.value;
+      if (next === timedOut) {
+        this.#endingSince = undefined;
+        this.#report(true);
+      } else if (next?.value) {
+        this.#heardAt = now();
+        return next.value;
+      } else if (this.#endsClosed()) {
+        return stopped;
+      }
     } catch (error) {
-      this.#error = error;
+      this.#failed(error);
     }
     this.#failures++;
     this.#disconnect();
     return undefined;
+  }
+
+  /**
+   * Reports whether the end of a connection shows that the stream is closed. The official client ends in the same way after three short
+   * live reads, as from a server that shuts down. So the next connection decides: a closed stream has nothing new, and ends with
+   * its last response. If that response is an older one from a cache, the writer's heartbeats stay away instead.
+   */
+  #endsClosed(): boolean {
+    if (this.#fruitful) return false;
+    this.#endingSince ??= this.#idleMs;
+    return now() - this.#heardAt < sameResponseMs || (this.#next > 0 && this.#idleMs - this.#endingSince >= silenceMs);
+  }
+
+  /** Throws if the error shows that the stream was deleted. One that was never found may be yet to be created, as for a queued run. */
+  #failed(error: unknown): void {
+    const refusal = refusalIn(error);
+    if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone();
+    [this.#error, this.#endingSince] = [error, undefined];
+  }
+
+  #use(stream: ReadableStream<C>): void {
+    [this.#connection, this.#found, this.#fruitful, this.#heardAt] = [stream.getReader(), true, false, now()];
   }
 
   /** Asks the backend for a new URL until that works. Returns false if it has no such answer. */
@@ -308,11 +361,11 @@ class Reader<C extends Chunk> {
         // The official client retries a server that is down by itself, ever more slowly, and cannot be aborted.
         const stream = await this.#wait(silenceMs * Math.min(this.#failures + 1, 5), attempt);
         if (stream !== timedOut) {
-          this.#connection = stream?.getReader();
+          if (stream) this.#use(stream);
           return stream !== null;
         }
       } catch (error) {
-        this.#error = error;
+        this.#failed(error);
       }
       discard(attempt);
     }
@@ -350,7 +403,7 @@ class Reader<C extends Chunk> {
 /**
  * Wraps the transport of `@durable-streams/aisdk-transport`, for answers that `writeAnswer` writes. When a connection breaks or
  * falls silent, or its URL expires, it asks the backend for a new URL and continues after the last chunk that it delivered. An
- * answer ends without an error only if it is complete.
+ * answer ends without an error only if it is complete. One that was closed early ends with the error chunk "The answer was stopped."
  *
  * Requests name their answer in the header `Answer-Id`. A new answer gets a random ID, unless the request has that header.
  * The AI SDK sends a question's headers again with the results of client-side tools. That follow-up is a new answer, with a random ID.

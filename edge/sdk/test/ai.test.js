@@ -2,9 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
+import { stream as read } from "@durable-streams/client";
 import { Bucket } from "@ursula/sdk";
 import { answerHeader, closeIfAbandoned, resumable, writeAnswer } from "@ursula/sdk/ai";
-import { backoff, create, fresh, json, lossy, server, token, until } from "./setup.js";
+import { backoff, bucket, create, fresh, json, lossy, server, token, until } from "./setup.js";
 
 const delta = (text) => ({ type: "text-delta", id: "t", delta: text });
 const words = ["a", "b", "c", "d"].map(delta);
@@ -42,6 +43,33 @@ function scripted(...results) {
 }
 
 const resume = (transport, options) => resumable(transport, options).reconnectToStream({ chatId: "c" });
+
+// A transport that reads as the official one does.
+function official(stream, send = fetch) {
+  const transport = {
+    asked: 0,
+    async reconnectToStream() {
+      transport.asked++;
+      const response = await read({ url: stream.url, headers: { Authorization: `Bearer ${token}` }, live: "sse", json: true, fetch: send, sseResilience: { logWarnings: false } });
+      response.closed.catch(() => {});
+      return response.jsonStream();
+    },
+  };
+  return transport;
+}
+
+// Starts an answer whose model says one word and falls silent, and a page that has read that word.
+async function begun(send) {
+  const answer = { stream: await create(fresh(), json), cancelled: false, stop: new AbortController() };
+  const source = new ReadableStream({ start: (model) => (answer.model = model).enqueue(words[0]), cancel: () => (answer.cancelled = true) });
+  answer.written = writeAnswer(answer.stream, source, { signal: answer.stop.signal }).catch((error) => error);
+  answer.transport = official(answer.stream, send);
+  answer.page = (await resume(answer.transport)).values();
+  assert.deepEqual((await answer.page.next()).value, words[0]);
+  return answer;
+}
+
+const stopped = { type: "error", errorText: "The answer was stopped." };
 
 test("a large answer is stored once, though responses are lost", async () => {
   const name = fresh();
@@ -162,4 +190,45 @@ test("an abandoned answer is closed once, and refuses a late writer", async () =
   assert.deepEqual(closed.sort(), [false, true]);
   await assert.rejects(writeAnswer(stream, streamOf(words)), { status: 409 });
   assert.deepEqual(await all(await resume(scripted(streamOf(await storedIn(stream))))), [{ type: "error", errorText: "The answer was interrupted." }]);
+});
+
+test("an answer that is closed or deleted ends its pages, and cancels its silent model", async () => {
+  const [closed, deleted, queued] = [await begun(), await begun(), await create(fresh(), json)];
+  await fetch(closed.stream.url, { method: "POST", headers: { Authorization: `Bearer ${token}`, "Stream-Closed": "true" } });
+  await deleted.stream.handle().delete();
+  await queued.handle().close();
+  assert.deepEqual(await all(closed.page), [stopped]);
+  assert.deepEqual(await all(await resume(official(closed.stream))), [words[0], stopped]);
+  assert.deepEqual(await all(await resume(official(queued))), [stopped]);
+  await assert.rejects(all(deleted.page), /no longer exists/);
+  assert.deepEqual([(await closed.written).code, (await deleted.written).code], ["stream-closed", "stream-not-found"]);
+  assert.ok(closed.cancelled && deleted.cancelled);
+  await assert.rejects(writeAnswer(queued, streamOf(words)), { code: "stream-closed" });
+});
+
+test("live reads that end at once are no stop", async () => {
+  const answer = await begun(async (url, init) => (url.includes("live=sse") ? pause(5, new Response("", { headers: { "Content-Type": "text/event-stream" } })) : fetch(url, init)));
+  const rest = all(answer.page);
+  await Promise.race([rest, until(() => answer.transport.asked > 2)]);
+  answer.model.enqueue(words[1]);
+  answer.model.close();
+  assert.deepEqual(await rest, [words[1]]);
+});
+
+test("a page waits for an answer that is yet to be created", async () => {
+  const name = fresh();
+  const transport = official(bucket.stream(name));
+  const page = resume(transport).then(all);
+  await Promise.race([page, until(() => transport.asked > 1)]);
+  await writeAnswer(await create(name, json), streamOf(words));
+  assert.deepEqual(await page, words);
+});
+
+test("an aborted writer leaves its answer open, and its successor can tell that and end it", async () => {
+  const answer = await begun();
+  answer.stop.abort("deploy");
+  assert.deepEqual([await answer.written, answer.cancelled, (await answer.stream.head()).closed], ["deploy", true, false]);
+  await assert.rejects(writeAnswer(answer.stream, streamOf(words)), { code: "record-mismatch" });
+  await answer.stream.handle().close();
+  assert.deepEqual(await all(answer.page), [stopped]);
 });
