@@ -303,7 +303,8 @@ needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
 
 .PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
 bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream,bin/nats-server) \
-    $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json)
+    $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json) \
+    $(call needed,default documents,$(SDK)/dist/index.js)
 bench: ## compare with other servers and the goals, or run only PARTS (integration/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals

@@ -169,6 +169,11 @@ part_awareness() { go_benchmark integration/cluster CursorMoves; }
 part_sick() { go_benchmark integration/cluster SickNode; }
 part_follow() { go_benchmark integration/lifecycle Follow; }
 
+part_documents() {
+    standalone 1
+    node --expose-gc edge/sdk/bench/documents.js "http://$(address 1)"
+}
+
 part_cluster() {
     duration=1500ms
     cluster '1 2 3'

@@ -3,6 +3,7 @@
 # integration/README.md lists the parts and the settings.
 set -euo pipefail
 if [[ ${OLD:-} ]]; then OLD=$(realpath "$OLD"); fi
+if [[ ${TRACE:-} ]]; then TRACE=$(realpath "$TRACE"); fi
 if [[ ${BENCH_BINARY:-} ]]; then BENCH_BINARY=$(realpath "$BENCH_BINARY"); fi
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source integration/bench/parts.sh
@@ -13,7 +14,7 @@ add() {
     local name
     for name; do
         case $name in
-        default) add goals tokens one-group failover sick sizing profile mutex soak soak-{jetstream,electric} ;;
+        default) add goals tokens one-group failover sick documents sizing profile mutex soak soak-{jetstream,electric} ;;
         goals) add electric jetstream groups production idle-groups ;;
         cold) add cold-{requests,hourly,cpu,catchup,streams,large} ;;
         edge) add edge-{fanout,polls,append,catchup,lambda} ;;
