@@ -353,7 +353,7 @@ node-modules: $(NODE_DIRS:%=%/node_modules/.package-lock.json) ## install the pi
 sdk: $(SDK)/dist/index.js ## pack the TypeScript SDK into bin/
 	mkdir -p bin && cd $(SDK) && npm pack --ignore-scripts --pack-destination $(CURDIR)/bin
 
-$(SDK)/dist/index.js: $(wildcard $(SDK)/src/*.ts $(SDK)/src/*/*.ts) $(SDK)/tsconfig.json $(SDK)/node_modules/.package-lock.json
+$(SDK)/dist/index.js: $(wildcard $(SDK)/src/*.*ts $(SDK)/src/*/*.ts) $(SDK)/tsconfig.json $(SDK)/node_modules/.package-lock.json
 	cd $(SDK) && npm run --silent build
 
 # The examples install a copy of the SDK, as users do.

@@ -1,75 +1,16 @@
-import * as Y from "yjs";
-import type { Local, Replica } from "./provider/crdt.js";
-import { framedFormat, jsonFormat } from "./provider/format.js";
-import type { ProviderOptions } from "./provider/options.js";
-import { Provider } from "./provider/provider.js";
-import { Stream } from "./stream.js";
-import { contentsOf, exportRanges, versionOf } from "./yjsranges.js";
-import { type Awareness, YjsRoster } from "./yjsroster.js";
+import type { Doc } from "yjs";
+import type { Provider } from "./provider/provider.js";
+import type { Stream } from "./stream.js";
+import * as Y from "./yjsimports.js";
+import { connect, type YjsOptions } from "./yjsprovider.js";
 
-export type { Awareness };
+export type { Awareness } from "./yjsroster.js";
+export type { YjsOptions };
 
-export interface YjsOptions extends ProviderOptions {
-  /** An `Awareness` of `y-protocols`, to share with the document's other clients. It stays yours to destroy. */
-  awareness?: Awareness;
-}
-
-/** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
-const providers = new WeakMap<Y.Doc, number>();
-
-const isUnsynced = (doc: Y.Doc): boolean => doc.store.clients.size > 0 && !providers.has(doc);
-
-/** Keeps a Yjs document in a stream, which it creates if there is none. A subdocument needs a provider and a stream of its own. */
-export function connectYjs(doc: Y.Doc, stream: Stream | string, options: YjsOptions = {}): Provider {
-  const origin = Symbol("ursula");
-  const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
-  const local: Local = {
-    doc,
-    formats: [jsonFormat, framedFormat],
-    apply(updates) {
-      Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
-    },
-    version: () => versionOf(doc),
-    export: (ranges) => exportRanges(doc, ranges),
-    inspect: (update) => ({ ranges: contentsOf(update) }),
-    flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
-    replica: () => replicaOf(doc),
-    observe(edited, changed) {
-      const onUpdate = (update: Uint8Array, from: unknown): void => {
-        if (from !== origin) edited(update);
-      };
-      const onSubdocUpdate = (_: Uint8Array, __: unknown, subdoc: Y.Doc): void => {
-        if (!providers.get(subdoc)) queueMicrotask(changed);
-      };
-      const onSubdocs = ({ added }: { added: Set<Y.Doc> }): void => {
-        for (const subdoc of added) subdoc.on("update", onSubdocUpdate);
-      };
-      doc.on("update", onUpdate);
-      doc.on("subdocs", onSubdocs);
-      onSubdocs({ added: doc.subdocs });
-      providers.set(doc, (providers.get(doc) ?? 0) + 1);
-      return () => {
-        doc.off("update", onUpdate);
-        doc.off("subdocs", onSubdocs);
-        for (const subdoc of doc.subdocs) subdoc.off("update", onSubdocUpdate);
-        providers.set(doc, (providers.get(doc) ?? 1) - 1);
-        doc.once("update", () => providers.get(doc) === 0 && providers.delete(doc));
-      };
-    },
-  };
-  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.awareness && new YjsRoster(options.awareness, origin));
-}
-
-function replicaOf({ gc, gcFilter }: Y.Doc): Replica {
-  const doc = new Y.Doc({ gc, gcFilter });
-  return {
-    apply(update) {
-      const ranges = contentsOf(update); // Yjs would apply the beginning of a damaged update
-      Y.applyUpdate(doc, update);
-      return ranges;
-    },
-    version: () => versionOf(doc),
-    encode: () => Y.encodeStateAsUpdate(doc),
-    waiting: () => [], // an encoded state includes them
-  };
+/**
+ * Keeps a Yjs document in a stream, which it creates if there is none. A subdocument needs a provider and a stream of its own.
+ * It throws a `TypeError` if the document comes from another copy of Yjs.
+ */
+export function connectYjs(doc: Doc, stream: Stream | string, options?: YjsOptions): Provider {
+  return connect(Y, doc, stream, options);
 }

@@ -1,6 +1,9 @@
 // Yjs updates as ranges. A deletion is no operation in Yjs, so the deleted clocks of client 7 count as those of the author "-7".
-import * as Y from "yjs";
+import type * as Y from "yjs";
 import { hull, Ranges } from "./provider/ranges.js";
+
+/** A copy of the library, as far as yjsimports.ts lists it. */
+export type Yjs = typeof import("./yjsimports.js");
 
 type DeleteSet = ReturnType<typeof Y.createDeleteSetFromStructStore>;
 
@@ -9,13 +12,13 @@ function addDeletions(ranges: Ranges, { clients }: DeleteSet): Ranges {
   return ranges;
 }
 
-export function versionOf({ store }: Y.Doc): Ranges {
+export function versionOf(Y: Yjs, { store }: Y.Doc): Ranges {
   const ranges = new Ranges();
   for (const client of store.clients.keys()) ranges.add(String(client), 0, Y.getState(store, client));
   return addDeletions(ranges, Y.createDeleteSetFromStructStore(store));
 }
 
-export function contentsOf(update: Uint8Array): Ranges {
+export function contentsOf(Y: Yjs, update: Uint8Array): Ranges {
   const { structs, ds } = Y.decodeUpdate(update);
   const ranges = new Ranges();
   for (const struct of structs) if (struct instanceof Y.Item || struct instanceof Y.GC) ranges.add(String(struct.id.client), struct.id.clock, struct.id.clock + struct.length);
@@ -23,17 +26,17 @@ export function contentsOf(update: Uint8Array): Ranges {
 }
 
 /** Writes an update in Yjs's version 1 encoding. Yjs itself exports only up to the end, and always with all deletions. */
-export function exportRanges({ store }: Y.Doc, ranges: Ranges): Uint8Array {
+export function exportRanges(Y: Yjs, { store }: Y.Doc, ranges: Ranges): Uint8Array {
   const encoder = new Y.UpdateEncoderV1();
   const authors = [...ranges.authors].sort(([a], [b]) => Math.abs(Number(b)) - Math.abs(Number(a)));
   const [insertions, deletions] = [authors.filter(([author]) => !author.startsWith("-")), authors.filter(([author]) => author.startsWith("-"))];
   encoder.writeLen(insertions.length);
   for (const [author, clocks] of insertions) {
     const all = store.clients.get(Number(author)) ?? [];
-    const [start, end] = [hull(clocks)[0] - splitsPair(all, hull(clocks)[0]), hull(clocks)[1] + splitsPair(all, hull(clocks)[1])];
+    const [start, end] = [hull(clocks)[0] - splitsPair(Y, all, hull(clocks)[0]), hull(clocks)[1] + splitsPair(Y, all, hull(clocks)[1])];
     const structs = all.slice(Y.findIndexSS(all, start), Y.findIndexSS(all, end - 1) + 1);
     for (const number of [structs.length, Number(author), start]) encoder.writeLen(number);
-    for (const struct of structs) truncated(struct, end - struct.id.clock).write(encoder, Math.max(start - struct.id.clock, 0));
+    for (const struct of structs) truncated(Y, struct, end - struct.id.clock).write(encoder, Math.max(start - struct.id.clock, 0));
   }
   encoder.writeLen(deletions.length);
   for (const [author, clocks] of deletions) {
@@ -44,13 +47,13 @@ export function exportRanges({ store }: Y.Doc, ranges: Ranges): Uint8Array {
 }
 
 /** Returns 1 if the clock is inside a surrogate pair, whose halves Yjs would replace with U+FFFD, and otherwise 0. */
-function splitsPair(structs: (Y.Item | Y.GC)[], clock: number): number {
+function splitsPair(Y: Yjs, structs: (Y.Item | Y.GC)[], clock: number): number {
   const struct = clock > 0 ? structs[Y.findIndexSS(structs, clock - 1)] : undefined;
   if (!(struct instanceof Y.Item && struct.content instanceof Y.ContentString)) return 0;
   return Number((struct.content.str.codePointAt(clock - 1 - struct.id.clock) ?? 0) > 0xffff);
 }
 
-function truncated(struct: Y.Item | Y.GC, length: number): Y.Item | Y.GC {
+function truncated(Y: Yjs, struct: Y.Item | Y.GC, length: number): Y.Item | Y.GC {
   if (length >= struct.length) return struct;
   if (!(struct instanceof Y.Item)) return new Y.GC(struct.id, length);
   const content = struct.content.copy();

@@ -1,0 +1,4 @@
+// What the provider uses of Yjs. It gets these as one value, and from all of Yjs as a value a bundler could drop nothing.
+export {
+  applyUpdate, ContentString, createDeleteSetFromStructStore, decodeUpdate, Doc, encodeStateAsUpdate, findIndexSS, GC, getState, Item, transact, UpdateEncoderV1,
+} from "yjs";

@@ -1,0 +1,79 @@
+// The Yjs provider. Each entry point passes its own copy of Yjs, because one copy cannot work on the documents of another.
+import type * as Y from "yjs";
+import type { Local, Replica } from "./provider/crdt.js";
+import { framedFormat, jsonFormat } from "./provider/format.js";
+import type { ProviderOptions } from "./provider/options.js";
+import { Provider } from "./provider/provider.js";
+import { Stream } from "./stream.js";
+import { contentsOf, exportRanges, versionOf, type Yjs } from "./yjsranges.js";
+import { type Awareness, YjsRoster } from "./yjsroster.js";
+
+export interface YjsOptions extends ProviderOptions {
+  /** An `Awareness` of `y-protocols`, to share with the document's other clients. It stays yours to destroy. */
+  awareness?: Awareness;
+}
+
+/** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
+const providers = new WeakMap<Y.Doc, number>();
+
+const isUnsynced = (doc: Y.Doc): boolean => doc.store.clients.size > 0 && !providers.has(doc);
+
+const anotherCopy =
+  'the document is no Doc of the Yjs that the SDK has loaded. If you require "yjs", require "@ursula/sdk/yjs" too, or import both. ' +
+  'Otherwise two copies are installed or bundled: "npm ls yjs" lists them, and "npm dedupe" or an alias in the bundler leaves one';
+
+export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: YjsOptions = {}): Provider {
+  // Yjs tells its structures apart by their classes. With another copy's, text reads as empty and is exported as deleted.
+  if (!(doc instanceof Y.Doc)) throw new TypeError(anotherCopy);
+  const origin = Symbol("ursula");
+  const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
+  const local: Local = {
+    doc,
+    formats: [jsonFormat, framedFormat],
+    apply(updates) {
+      Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
+    },
+    version: () => versionOf(Y, doc),
+    export: (ranges) => exportRanges(Y, doc, ranges),
+    inspect: (update) => ({ ranges: contentsOf(Y, update) }),
+    flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
+    replica: () => replicaOf(Y, doc),
+    observe(edited, changed) {
+      const onUpdate = (update: Uint8Array, from: unknown): void => {
+        if (from !== origin) edited(update);
+      };
+      const onSubdocUpdate = (_: Uint8Array, __: unknown, subdoc: Y.Doc): void => {
+        if (!providers.get(subdoc)) queueMicrotask(changed);
+      };
+      const onSubdocs = ({ added }: { added: Set<Y.Doc> }): void => {
+        for (const subdoc of added) subdoc.on("update", onSubdocUpdate);
+      };
+      doc.on("update", onUpdate);
+      doc.on("subdocs", onSubdocs);
+      onSubdocs({ added: doc.subdocs });
+      providers.set(doc, (providers.get(doc) ?? 0) + 1);
+      return () => {
+        doc.off("update", onUpdate);
+        doc.off("subdocs", onSubdocs);
+        for (const subdoc of doc.subdocs) subdoc.off("update", onSubdocUpdate);
+        providers.set(doc, (providers.get(doc) ?? 1) - 1);
+        doc.once("update", () => providers.get(doc) === 0 && providers.delete(doc));
+      };
+    },
+  };
+  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.awareness && new YjsRoster(options.awareness, origin));
+}
+
+function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
+  const doc = new Y.Doc({ gc, gcFilter });
+  return {
+    apply(update) {
+      const ranges = contentsOf(Y, update); // Yjs would apply the beginning of a damaged update
+      Y.applyUpdate(doc, update);
+      return ranges;
+    },
+    version: () => versionOf(Y, doc),
+    encode: () => Y.encodeStateAsUpdate(doc),
+    waiting: () => [], // an encoded state includes them
+  };
+}
