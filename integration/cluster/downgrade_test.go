@@ -16,7 +16,7 @@ import (
 // feature version until all three run this build. Then no member can go back.
 func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 	t.Parallel()
-	const newest = 5 // the feature version of this build
+	const newest = 6 // the feature version of this build
 	for _, from := range []struct {
 		name, program string
 		version       uint64
@@ -25,6 +25,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 		{"0.2", harness.Release(t, harness.SecondRelease), 1, http.StatusServiceUnavailable},
 		{"0.3", harness.Release(t, harness.ThirdRelease), 2, http.StatusPreconditionFailed},
 		{"0.4", harness.Release(t, harness.FourthRelease), 4, http.StatusPreconditionFailed},
+		{"0.5", harness.Release(t, harness.FifthRelease), 5, http.StatusPreconditionFailed},
 	} {
 		t.Run(from.name, func(t *testing.T) {
 			harness.Parallel(t)
@@ -66,7 +67,7 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 			for _, node := range c.Nodes() {
 				node.Kill()
 				node.WithBinary(from.program).Relaunch()
-				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 7") {
+				if status := node.Wait(t.Context()); status == 0 || !strings.Contains(node.LastOutput(), "node.json has version 8") {
 					t.Errorf("release %s on the directory of node %d: exit status %d\n%s", from.name, node.ID, status, node.LastOutput())
 				}
 			}
@@ -87,26 +88,4 @@ func awaitConditional(t *testing.T, node *Node, want int) {
 		}
 		return err
 	})
-}
-
-// TestAClusterReturnsToTheFifthRelease upgrades all members and rolls them back, which works because the formats are the same.
-func TestAClusterReturnsToTheFifthRelease(t *testing.T) {
-	harness.Parallel(t)
-	release := harness.Release(t, harness.FifthRelease)
-	c := Start(t, Config{Args: smallFlags(), Binary: release})
-	writers := scribes(t, c, 4, 100)
-	for _, program := range []string{os.Getenv(harness.BinaryVar), release} {
-		for _, node := range c.Nodes() {
-			node.Kill()
-			node.WithBinary(program)
-			node.Restart()
-			node.AwaitReady()
-			measure(t, writers, 3)
-		}
-		awaitVerdict(t, c.Node(1), "\nhealthy\n")
-	}
-	for _, w := range writers {
-		w.require(t, c)
-	}
-	requireEqualReplicas(t, c)
 }

@@ -211,7 +211,12 @@ func Command(t testing.TB, env []string, args ...string) string {
 
 // TryCommand is Command with an error, which includes the output. It kills the command when ctx is done.
 func TryCommand(ctx context.Context, env []string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, os.Getenv(BinaryVar), args...)
+	return TryCommandOf(ctx, os.Getenv(BinaryVar), env, args...)
+}
+
+// TryCommandOf is TryCommand with another program, such as that of a release.
+func TryCommandOf(ctx context.Context, program string, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = environment(env)
 	output, err := cmd.CombinedOutput()
 	if err != nil {

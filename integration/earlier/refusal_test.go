@@ -1,0 +1,59 @@
+package earlier
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ursula/integration/harness"
+	"ursula/integration/wire"
+)
+
+// Release 0.5 cannot read the subscriptions of this build. It must say so, and neither call them damaged nor go on without them.
+func TestTheFifthReleaseRefusesUpgradedData(t *testing.T) {
+	harness.Parallel(t)
+	release, store := harness.Release(t, harness.FifthRelease), "dir:"+t.TempDir()
+	server := harness.Start(t, harness.Config{Binary: release, Args: []string{"--groups", "2", "--cold", store}})
+	backUp := func(name string) {
+		harness.Command(t, nil, "ctl", "backup", "create", name, "--admin", server.AdminURL(), "--secret-file", server.AdminSecret())
+	}
+	w := writer{t, wire.New(server.URL()), "jobs/"}
+	w.subscribe()
+	w.awaitLink(w.subscription(), "work/1")
+	backUp("before")
+	server.Kill()
+	server.WithBinary(os.Getenv(harness.BinaryVar)).Restart()
+	w.claim(w.subscription())
+	backUp("after")
+	server.Kill()
+
+	identity := func() []byte {
+		content, err := os.ReadFile(filepath.Join(server.Dir(), "node.json"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return content
+	}
+	upgraded := identity()
+	server.WithBinary(release).Relaunch()
+	if status := server.Wait(t.Context()); status == 0 || !strings.Contains(server.LastOutput(), "node.json has version 8") || !bytes.Equal(identity(), upgraded) {
+		t.Errorf("on the data directory: exit status %d\n%s\n%s", status, server.LastOutput(), identity())
+	}
+	restore := func(from string, args ...string) []string {
+		return append([]string{"ctl", "restore", "--from", from, "--data", filepath.Join(t.TempDir(), "data"), "--to", "dir:" + t.TempDir()}, args...)
+	}
+	for _, args := range [][]string{{"ctl", "cold", "verify", "--from", store}, restore(store, "--partial"), restore(store, "--backup", "after")} {
+		if out, err := harness.TryCommandOf(t.Context(), release, nil, args...); err == nil || !strings.Contains(out, "feature set has version 6") {
+			t.Errorf("%v: %v\n%s", args, err, out)
+		}
+	}
+
+	// The manual's way back: a restore also reads the current state of its store, so it needs a copy of the earlier backup.
+	copied := "dir:" + t.TempDir()
+	harness.Command(t, nil, "ctl", "backup", "copy", "before", "--from", store, "--to", copied)
+	if _, err := harness.TryCommandOf(t.Context(), release, nil, restore(copied, "--backup", "before")...); err != nil {
+		t.Error(err)
+	}
+}
