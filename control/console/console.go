@@ -74,6 +74,7 @@ func New(o Options) *Console {
 	mux.HandleFunc("POST "+Root+"create", c.create)
 	mux.HandleFunc("POST "+Root+"close", c.close)
 	mux.HandleFunc("POST "+Root+"delete", c.delete)
+	mux.HandleFunc("GET "+Root+"subscription", c.subscription)
 	mux.HandleFunc("GET "+Root+"buckets", c.buckets)
 	mux.HandleFunc("GET "+Root+"servers", c.servers)
 	mux.HandleFunc("GET "+Root+"sign-in", c.askForToken)

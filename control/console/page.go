@@ -36,7 +36,7 @@ func (c *Console) render(w http.ResponseWriter, r *http.Request, status int, tit
 
 func (c *Console) header(r *http.Request) g.Node {
 	link := func(path, text string) g.Node {
-		here := r.URL.Path == path || path == Root && r.URL.Path == Root+"stream"
+		here := r.URL.Path == path || path == Root && (r.URL.Path == Root+"stream" || r.URL.Path == Root+"subscription")
 		if of := searchOf(r).bucket; of != builtIn && r.URL.Path != Root+"servers" {
 			here = path == Root+"buckets"
 		}
@@ -56,6 +56,19 @@ func (c *Console) notFound(w http.ResponseWriter, r *http.Request) {
 // breadcrumb leads from a heading to what the page is a part of.
 func breadcrumb(name, link string) g.Node {
 	return h.Nav(h.Class("path"), h.Aria("label", "Breadcrumb"), h.A(h.Href(link), g.Text(name)), h.Span(h.Aria("hidden", "true"), g.Text("/")))
+}
+
+// bucketBreadcrumb leads to the page of a bucket.
+func bucketBreadcrumb(bucket string) g.Node {
+	if bucket == builtIn {
+		return breadcrumb("Streams", Root)
+	}
+	return breadcrumb(bucket, search{bucket: bucket}.link())
+}
+
+// choice is one of the links of a nav of class choice.
+func choice(text, link string, chosen bool) g.Node {
+	return h.A(h.Href(link), g.If(chosen, h.Aria("current", "true")), g.Text(text))
 }
 
 // fact is a name and its value in a list of class facts.
@@ -100,6 +113,14 @@ func number(n int64) string {
 		text = text[:i] + "," + text[i:]
 	}
 	return text
+}
+
+// counted formats a number of things.
+func counted(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return number(n) + " " + many
 }
 
 // ago shows how long ago something was, and the moment itself when the pointer rests on it.

@@ -86,12 +86,8 @@ func (c *Console) explainStream(w http.ResponseWriter, r *http.Request, name, pa
 }
 
 func (d *described) heading() g.Node {
-	of := d.bucket
-	if of == builtIn {
-		of = "Streams"
-	}
 	return h.Div(h.Class("about"),
-		breadcrumb(of, search{bucket: d.bucket}.link()),
+		bucketBreadcrumb(d.bucket),
 		h.H1(g.Text(d.name)),
 		g.If(d.title != "", h.P(h.ID("title"), g.El("bdi", g.Text(d.title)))),
 		h.Dl(h.Class("facts"),
@@ -117,9 +113,6 @@ func state(closed bool) string {
 // log is the place where the browser shows messages as they come.
 func (d *described) log(fromStart bool) g.Node {
 	here := streamLink(d.bucket, d.name)
-	choice := func(text, link string, chosen bool) g.Node {
-		return h.A(h.Href(link), g.If(chosen, h.Aria("current", "true")), g.Text(text))
-	}
 	return g.El("stream-messages", h.Data("url", dataRoot+d.path), h.Data("first", d.first(fromStart)), h.Data("kind", d.kind()),
 		g.If(fromStart, h.Data("stay", "")),
 		h.Div(h.Class("bar"),

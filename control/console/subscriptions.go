@@ -29,15 +29,20 @@ type subscription struct {
 	}
 }
 
+// subscriptionsPath returns the path of a bucket's subscriptions in the public protocol.
+func subscriptionsPath(bucket string) string {
+	if bucket == builtIn {
+		return httpapi.Root + "__ds/subscriptions"
+	}
+	return httpapi.RootOf(bucket) + "__ds/subscriptions"
+}
+
 // subscriptions lists those of a bucket that the person may see, if there are any.
 func (c *Console) subscriptions(r *http.Request, s search) g.Node {
 	if isTyping(r) {
 		return nil
 	}
-	path, after := httpapi.RootOf(s.bucket)+"__ds/subscriptions", r.URL.Query().Get("subscriptions_after")
-	if s.bucket == builtIn {
-		path = httpapi.Root + "__ds/subscriptions"
-	}
+	path, after := subscriptionsPath(s.bucket), r.URL.Query().Get("subscriptions_after")
 	var found struct {
 		Subscriptions []subscription
 		Next          string `json:"next_cursor"`
@@ -54,37 +59,48 @@ func (c *Console) subscriptions(r *http.Request, s search) g.Node {
 	page := func(after string) g.Node {
 		return h.Href(Root + "?" + url.Values{"bucket": {s.bucket}, "subscriptions_after": {after}}.Encode() + "#subscriptions")
 	}
-	return h.Section(h.ID("subscriptions"), h.H2(g.Text("Subscriptions")), subscriptionTable(all, c.Now()),
+	return h.Section(h.ID("subscriptions"), h.H2(g.Text("Subscriptions")), subscriptionTable(s.bucket, all, c.Now()),
 		g.If(after != "" || found.More, h.Nav(h.Class("pages"), h.Aria("label", "Pages of subscriptions"),
 			g.If(after != "", h.A(page(""), g.Text("First subscriptions"))),
 			g.If(found.More, h.A(page(found.Next), g.Text("More subscriptions"))),
 		)))
 }
 
-func subscriptionTable(all []subscription, now time.Time) g.Node {
-	column := func(class, name string) g.Node { return h.Th(h.Scope("col"), h.Class(class), g.Text(name)) }
+func column(class, name string) g.Node { return h.Th(h.Scope("col"), h.Class(class), g.Text(name)) }
+
+func subscriptionTable(bucket string, all []subscription, now time.Time) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
 		h.THead(h.Tr(column("", "Name"), column("", "Status"), column("wide", "Holder"), column("number", "Backlog"), column("number", "Oldest work"))),
 		h.TBody(g.Map(all, func(s subscription) g.Node {
-			backlog, oldest := "unknown", g.Node(nil)
-			switch b := s.Backlog; {
-			case b == nil:
-			case b.Streams == 0:
-				backlog = "none"
-			case b.Streams == 1:
-				backlog, oldest = size(b.Bytes)+" in 1 stream", ago(b.Since, now)
-			default:
-				backlog, oldest = size(b.Bytes)+" in "+number(b.Streams)+" streams", ago(b.Since, now)
+			var oldest g.Node
+			if s.Backlog != nil && s.Backlog.Streams > 0 {
+				oldest = ago(s.Backlog.Since, now)
 			}
 			return h.Tr(
-				h.Th(h.Scope("row"), g.Text(s.ID), badge(s.Type)),
-				h.Td(g.If(s.Failure.Message == "", g.Text(s.Status)),
-					g.If(s.Failure.Message != "", h.Span(h.Class("bad"), g.Text(s.Status+": "+s.Failure.Message))),
-					g.If(s.Skipped > 0, badge(size(s.Skipped)+" skipped"))),
+				h.Th(h.Scope("row"), h.A(h.Href(selection{bucket: bucket, id: s.ID}.link()), g.Text(s.ID)), badge(s.Type)),
+				h.Td(s.status()),
 				h.Td(h.Class("wide"), g.El("bdi", g.Text(s.Holder))),
-				h.Td(h.Class("number"), g.Text(backlog)),
+				h.Td(h.Class("number"), g.Text(s.backlog())),
 				h.Td(h.Class("number muted"), oldest),
 			)
 		})),
 	))
+}
+
+func (s *subscription) status() g.Node {
+	status := g.Text(s.Status)
+	if s.Failure.Message != "" {
+		status = h.Span(h.Class("bad cause"), g.Text(s.Status+": "+s.Failure.Message))
+	}
+	return g.Group{status, g.If(s.Skipped > 0, badge(size(s.Skipped)+" skipped"))}
+}
+
+func (s *subscription) backlog() string {
+	switch {
+	case s.Backlog == nil:
+		return "unknown"
+	case s.Backlog.Streams == 0:
+		return "none"
+	}
+	return size(s.Backlog.Bytes) + " in " + counted(s.Backlog.Streams, "stream", "streams")
 }
