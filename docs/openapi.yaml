@@ -624,6 +624,10 @@ paths:
                   description: Path of the stream that gets the wakes, for `pull-wake`.
                   type: string
                 lease_ttl_ms: { type: integer, minimum: 1 }
+                start:
+                  description: With `beginning`, the data of existing streams is pending. It matters only at creation.
+                  type: string
+                  enum: [beginning, tail]
                 description: { type: string }
       responses:
         "201":
@@ -712,6 +716,8 @@ paths:
               required: [worker]
               properties:
                 worker: { type: string, minLength: 1 }
+                lease_ttl_ms: { type: integer, minimum: 1000, maximum: 600000, description: The length of this lease. }
+                report_closes: { type: boolean, description: "Until a claim without it, a close is pending until it is acknowledged." }
       responses:
         "200":
           description: The worker has the lease until it is done, or for the time that the lease lasts.
@@ -728,17 +734,12 @@ paths:
                     type: string
                   streams:
                     type: array
-                    items:
-                      type: object
-                      required: [path, link_type, acked_offset, tail_offset, has_pending]
-                      properties:
-                        path: { type: string }
-                        link_type: { type: string }
-                        acked_offset: { $ref: "#/components/schemas/offset" }
-                        tail_offset: { $ref: "#/components/schemas/offset" }
-                        has_pending: { type: boolean }
-                        skipped_bytes: { type: integer, description: How many bytes were trimmed before they were acknowledged. Absent if none. }
+                    items: { $ref: "#/components/schemas/claimedStream" }
                   lease_ttl_ms: { type: integer }
+                  extensions:
+                    description: Has `worker-v1` from feature version 6 on. Without that, the fields of the worker extension have no effect.
+                    type: array
+                    items: { type: string }
         "409":
           description: There is no work, or another worker has it.
           content: *problem
@@ -1473,7 +1474,22 @@ components:
                   properties:
                     stream: { type: string }
                     offset: { $ref: "#/components/schemas/offset" }
+                    closed: { type: boolean, description: The close is handled too. Valid only at the tail of a closed stream. }
               done: { type: boolean }
+              attempts:
+                description: Only in an ack. Each replaces the attempt of its stream, after the acks, if `offset` is the cursor. They count toward the limit of acks.
+                type: array
+                items:
+                  allOf:
+                    - $ref: "#/components/schemas/attempt"
+                    - type: object
+                      required: [stream, offset]
+                      properties:
+                        stream: { type: string }
+                        offset: { $ref: "#/components/schemas/offset" }
+              list:
+                description: Only in an ack without `done`. Asks for work, and says that the running attempts are all streams that the worker handles.
+                type: boolean
 
   headers:
     etag:
@@ -1572,6 +1588,17 @@ components:
               next_wake:
                 description: The lease has ended and another wake was issued, because work is pending.
                 type: boolean
+              stale:
+                description: The streams whose attempts were not recorded, because they are gone or have another cursor.
+                type: array
+                items: { type: string }
+              streams:
+                description: For `list`. The pending streams that are not running and wait for no retry, the longest waiting first.
+                type: array
+                maxItems: 1000
+                items: { $ref: "#/components/schemas/claimedStream" }
+              token: { type: string, description: For `list`. A fresh token of the same lease. }
+              failure: { $ref: "#/components/schemas/subscriptionFailure" }
 
   schemas:
     identity: { type: string, pattern: "^[A-Za-z0-9_-]{1,64}$" }
@@ -1640,6 +1667,10 @@ components:
               path: { type: string }
               link_type: { type: string }
               acked_offset: { $ref: "#/components/schemas/offset" }
+              pending_bytes: { type: integer, description: Present only for a pending stream. May be 0. }
+              pending_since: { type: string, format: date-time, description: The stream's oldest work has waited at least since then. }
+              attempt: { $ref: "#/components/schemas/attempt" }
+        start: { type: string, enum: [beginning], description: Only in the response that creates the subscription. }
         webhook:
           type: object
           required: [url, signing]
@@ -1668,6 +1699,27 @@ components:
             streams: { type: integer }
             bytes: { type: integer }
             since: { type: string, format: date-time, description: Some of the work is at least so old. }
+    claimedStream:
+      type: object
+      required: [path, link_type, acked_offset, tail_offset, has_pending]
+      properties:
+        path: { type: string }
+        link_type: { type: string }
+        acked_offset: { $ref: "#/components/schemas/offset" }
+        tail_offset: { $ref: "#/components/schemas/offset" }
+        has_pending: { type: boolean }
+        skipped_bytes: { type: integer, description: How many bytes were trimmed before they were acknowledged. Absent if none. }
+        closed: { type: boolean, description: Absent if the stream is open. }
+        attempt: { $ref: "#/components/schemas/attempt" }
+    attempt:
+      description: What workers have recorded about the work at a stream's cursor. Zero values are omitted.
+      type: object
+      properties:
+        count: { type: integer, minimum: 0 }
+        crashes: { type: integer, minimum: 0 }
+        running: { type: boolean }
+        retry_in_ms: { type: integer, minimum: 0, description: The stream is not listed for so long. At most an hour counts. }
+        error: { type: string, description: Cut to 256 bytes. }
     subscriptionFailure:
       description: Why the status of a subscription is `failed`.
       type: object

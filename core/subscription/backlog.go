@@ -22,10 +22,15 @@ type backlog struct {
 	blocks  int      // that the subscription had after the last listing
 }
 
-// identity tells a subscription from an earlier one with the same id.
+// identity tells a subscription from an earlier one with the same id. It has all that decides which streams need a link.
 type identity struct {
 	created int64
 	hash    string
+	closes  bool
+}
+
+func identityOf(head wake.Subscription) identity {
+	return identity{head.Created, head.Hash, head.Closes}
 }
 
 // linkBatch is the number of dirty streams that are linked without waiting for the end of a wake, and that are read in one call.
@@ -54,7 +59,7 @@ func (b backlog) shed() backlog {
 // adopt returns the backlog of a subscription as it was just read. A listing also removes the marks of deleted streams. One
 // begins when the blocks have doubled, so its cost is constant for each stream.
 func (b backlog) adopt(head wake.Subscription, in dirty) backlog {
-	if of := (identity{head.Created, head.Hash}); b.of != of {
+	if of := identityOf(head); b.of != of {
 		b = backlog{of: of, relist: true}
 	}
 	grown := b.listing == nil && head.Blocks >= 2*b.blocks+minPrunedBlocks
@@ -116,8 +121,14 @@ func (d *draft) visit(l *listing, info stream.Info) bool {
 		l.unseen.Remove(mark)
 	}
 	i, linked := slices.BinarySearchFunc(d.stored, wake.Link{Path: path}, byPath)
-	_, needed := l.marks.Link(path, info)
+	_, needed := d.newLink(l.marks, path, info)
 	return needed && (!linked || d.stored[i].Stream != info.ID)
+}
+
+// newLink is wake.Blocks.Link, but a stream also needs a link if only its close is pending.
+func (d *draft) newLink(marks wake.Blocks, path string, info stream.Info) (link wake.Link, needed bool) {
+	link, needed = marks.Link(path, info)
+	return link, needed || wake.View{Link: link, Info: info, Closes: d.head.Closes}.Pending()
 }
 
 // discover links the streams of the backlog and then the dirty ones, as far as there is room. It returns the others.
@@ -174,7 +185,7 @@ func (d *draft) linkNew(ctx context.Context, paths []string) (refused []string, 
 		return nil, err
 	}
 	for _, path := range paths {
-		link, needed := d.finished.blocks.Link(path, d.tails[path])
+		link, needed := d.newLink(d.finished.blocks, path, d.tails[path])
 		if !needed || d.staged[path] != nil { // a path may come twice
 			continue
 		}
@@ -203,7 +214,7 @@ func (d *draft) fenceReplaced(ctx context.Context, paths []string) error {
 // unlinked returns the paths that have no link, and reads the tails and marks of their streams. Marks are read after links, so
 // a stream is found in one of them even if a mark replaces its link meanwhile.
 func (d *draft) unlinked(ctx context.Context, paths []string) (found []string, err error) {
-	if err := d.readLinks(ctx, len(paths)); err != nil {
+	if err := d.readLinks(ctx, paths); err != nil {
 		return nil, err
 	}
 	for _, path := range paths {

@@ -221,7 +221,7 @@ func TestPathsMustFitWithTheNameOfTheBucket(t *testing.T) {
 func TestASlowRequestShowsNothingOfALaterBucket(t *testing.T) {
 	id := stream.SubscriptionID("acme", "s")
 	for name, request := range map[string]func(*world) (any, error){
-		"claim":       func(w *world) (any, error) { return w.Claim(w.t.Context(), id, "worker") },
+		"claim":       func(w *world) (any, error) { return w.Claim(w.t.Context(), id, "worker", subscription.Terms{}) },
 		"description": func(w *world) (any, error) { d, err := w.Describe(w.t.Context(), id); return d.Work, err },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -105,7 +105,7 @@ func (c *chaos) answer(how int) {
 // work claims, or acknowledges a part of what was claimed, as a worker would.
 func (c *chaos) work(ctx context.Context) {
 	if c.claim == nil {
-		if claim, err := c.Claim(ctx, "pull", "worker"); err == nil {
+		if claim, err := c.Claim(ctx, "pull", "worker", subscription.Terms{}); err == nil {
 			c.claim = &claim
 		}
 		return
@@ -148,7 +148,7 @@ func (c *chaos) calm() {
 }
 
 func (c *chaos) finishPull() {
-	claim, err := c.Claim(context.Background(), "pull", "worker")
+	claim, err := c.Claim(context.Background(), "pull", "worker", subscription.Terms{})
 	if err != nil {
 		return
 	}

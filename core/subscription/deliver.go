@@ -193,8 +193,8 @@ func acknowledge(ctx context.Context, d *draft, shown []wake.View) error {
 			return fmt.Errorf("acknowledge: %w", err)
 		}
 		if ok && view.Later(link) {
-			link.Stream, link.Acked, link.Skipped, d.head.Since = view.Stream, view.Tail(), 0, 0
-			d.put(link)
+			link.Stream, d.head.Since = view.Stream, 0
+			d.put(link.MoveTo(view.Tail()))
 		}
 	}
 	return finish(ctx, d)

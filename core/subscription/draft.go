@@ -41,7 +41,7 @@ type draft struct {
 
 	stored  []wake.Link           // sorted by path
 	read    bool                  // stored is complete
-	readOne bool                  // a single link was read
+	some    map[string]*wake.Link // read by their paths; nil for those that do not exist
 	staged  map[string]*wake.Link // nil drops the link
 	changed bool
 	skipped uint64 // bytes that the staged links skip
@@ -83,6 +83,7 @@ func (d *draft) add(link wake.Link) (err error) {
 // promiseLink sets memory aside for a link. A subscription grows only while it is smaller than what is free, so small ones go
 // on when large ones are refused.
 func (d *draft) promiseLink(link wake.Link) error {
+	link.Since = 1 // it has this size while it is pending
 	bytes := stream.MetadataMemory(linkKey(d.head.ID, link.Path), link.Encode())
 	return d.promise(bytes, bytes*int64(d.head.Links))
 }
@@ -110,16 +111,27 @@ func (d *draft) batch() (stream.MetadataBatch, error) {
 	for _, path := range slices.Sorted(maps.Keys(d.staged)) {
 		set := stream.MetadataSet{Key: linkKey(d.head.ID, path)}
 		if link := d.staged[path]; link != nil {
-			stored := *link
-			if d.metadata.Level() < feature.Recovery { // workers then learn of them only in the wake that finds them
-				stored.Skipped = 0
-			}
-			set.Value = stored.Encode()
+			set.Value = d.storable(*link).Encode()
 		}
 		batch.Sets = append(batch.Sets, set)
 	}
 	batch.Sets = append(batch.Sets, d.finished.sets(d.head.ID)...)
 	return batch, nil
+}
+
+// extended reports whether all members know the worker extension. A lease may prove that before this node has heard of it.
+func (d *draft) extended() bool { return d.metadata.Level() >= feature.Workers || d.head.Extended() }
+
+// storable returns a link without the fields that some member could not read.
+func (d *draft) storable(link wake.Link) wake.Link {
+	if d.extended() {
+		return link
+	}
+	stored := link.MoveTo(link.Acked)
+	if d.metadata.Level() >= feature.Recovery { // otherwise workers learn of them only in the wake that finds them
+		stored.Skipped = link.Skipped
+	}
+	return stored
 }
 
 func wrap(operation string, err error) error {
@@ -169,7 +181,7 @@ func (m *Manager) read(ctx context.Context, id string, a *allowance) (*draft, er
 func (m *Manager) blank(a *allowance) *draft {
 	a.reset()
 	return &draft{
-		staged: make(map[string]*wake.Link), tails: make(map[string]stream.Info),
+		some: make(map[string]*wake.Link), staged: make(map[string]*wake.Link), tails: make(map[string]stream.Info),
 		finished: finished{stored: make(wake.Blocks), blocks: make(wake.Blocks)},
 		metadata: m.metadata, streams: m.streams, now: m.now,
 		maxLinks: m.options.Limits.Links, allowance: a,
@@ -212,7 +224,7 @@ func (m *Manager) update(ctx context.Context, id string, stage func(*draft) erro
 // torn reports whether links may have been read after another change. A commit notices that by itself, but a refusal
 // could rest on an old head and newer links.
 func (d *draft) torn(ctx context.Context) bool {
-	if !d.read && !d.readOne {
+	if !d.read && len(d.some) == 0 {
 		return false
 	}
 	_, version, err := d.metadata.Get(ctx, Home(d.head.ID), headKey(d.head.ID))
@@ -230,6 +242,9 @@ func (m *Manager) commit(ctx context.Context, d *draft) error {
 	case err == nil && d.skipped > 0:
 		m.skipped.Add(int64(d.skipped))
 		m.options.Log.Warn("subscription skips data that was trimmed before it was acknowledged", "id", d.head.ID, "bytes", d.skipped)
+	}
+	if err == nil && d.head.Listed && len(d.staged) > 0 {
+		m.tell(func(s *scheduler) { s.shortlistLinks(d.head.ID, d.staged) })
 	}
 	return wrap("commit", err)
 }
@@ -249,13 +264,13 @@ func (d *draft) link(ctx context.Context, path string) (link wake.Link, ok bool,
 		}
 		return link, ok, nil
 	}
-	d.readOne = true
-	value, version, err := d.metadata.Get(ctx, Home(d.head.ID), linkKey(d.head.ID, path))
-	if err != nil || version == 0 {
-		return wake.Link{}, false, wrap("read link", err)
+	if _, known := d.some[path]; !known {
+		err = d.readLinks(ctx, []string{path})
 	}
-	link, err = wake.DecodeLink(path, value)
-	return link, err == nil, err
+	if stored := d.some[path]; stored != nil {
+		return *stored, true, nil
+	}
+	return wake.Link{}, false, err
 }
 
 // all returns all links with their staged changes, sorted by path.
@@ -283,7 +298,7 @@ func byPath(a, b wake.Link) int { return strings.Compare(a.Path, b.Path) }
 
 // named returns the existing links of paths.
 func (d *draft) named(ctx context.Context, paths []string) (links []wake.Link, err error) {
-	if err := d.readLinks(ctx, len(paths)); err != nil {
+	if err := d.readLinks(ctx, paths); err != nil {
 		return nil, err
 	}
 	for _, path := range paths {
@@ -298,16 +313,39 @@ func (d *draft) named(ctx context.Context, paths []string) (links []wake.Link, e
 	return links, nil
 }
 
-// fewLinks is the highest number of links that are read one by one. For more, all links
-// are read.
-const fewLinks = 4
-
-// readLinks prepares the draft for reading count links.
-func (d *draft) readLinks(ctx context.Context, count int) error {
-	if count <= fewLinks {
+// readLinks reads the links of paths that the draft lacks, in one call. For more than a batch, it reads all links.
+func (d *draft) readLinks(ctx context.Context, paths []string) error {
+	if d.read || len(paths) > linkBatch {
+		return d.readAll(ctx)
+	}
+	var missing, keys []string
+	for _, path := range paths {
+		if _, known := d.some[path]; !known {
+			missing, keys = append(missing, path), append(keys, linkKey(d.head.ID, path))
+		}
+	}
+	if len(keys) == 0 {
 		return nil
 	}
-	return d.readAll(ctx)
+	if err := d.allowance.use(ctx, int64(len(keys))*(linkWork+wake.MaxError)); err != nil {
+		return err
+	}
+	values, err := d.metadata.GetAll(ctx, Home(d.head.ID), keys)
+	if err != nil {
+		return wrap("read links", err)
+	}
+	for i, path := range missing {
+		if values[i] == nil {
+			d.some[path] = nil
+			continue
+		}
+		link, err := wake.DecodeLink(path, values[i])
+		if err != nil {
+			return err
+		}
+		d.some[path] = &link
+	}
+	return nil
 }
 
 // readAll reads all stored links, once.
@@ -325,6 +363,7 @@ func (d *draft) readAll(ctx context.Context) error {
 	err := d.metadata.List(ctx, Home(d.head.ID), prefix, func(key string, value []byte, _ uint64) bool {
 		link, err := wake.DecodeLink(strings.TrimPrefix(key, prefix), value)
 		d.stored, damage = append(d.stored, link), err
+		d.allowance.used += int64(len(link.Attempt.Error))
 		return damage == nil
 	})
 	d.read = errors.Join(err, damage) == nil
@@ -431,10 +470,28 @@ func (d *draft) view(link wake.Link, info stream.Info, exists bool) (view wake.V
 // follow is view, but stages nothing.
 func (d *draft) follow(link wake.Link, info stream.Info, exists bool) (view wake.View, ok bool) {
 	next, keep := link.Follow(info, exists, d.head.Config.Selects(link.Path))
-	if !exists { // show a stream that ends at the cursor, without skipped bytes, which nothing could acknowledge
-		info, next.Skipped = stream.Info{ID: next.Acked.Incarnation, Tail: next.Acked.Position}, 0
+	if !exists { // show a stream that ends at the cursor, without work, which nothing could acknowledge
+		info, next = stream.Info{ID: next.Acked.Incarnation, Tail: next.Acked.Position}, next.MoveTo(next.Acked)
+		next.CloseAcked = link.CloseAcked
 	}
-	return wake.View{Link: next, Info: info}, keep
+	return wake.View{Link: next, Info: info, Closes: d.head.Closes}, keep
+}
+
+// stamp stages since when the streams are pending, if the draft is committed anyway.
+func (d *draft) stamp(views []wake.View) {
+	if !d.changed || !d.extended() {
+		return
+	}
+	for _, view := range views {
+		switch link := view.Link; {
+		case view.Pending() && link.Since == 0:
+			link.Since = view.PendingSince(d.now())
+			d.put(link)
+		case !view.Pending() && link.Since != 0:
+			link.Since = 0
+			d.put(link)
+		}
+	}
 }
 
 // patterns returns the subscription's pattern and the paths of its explicit links, each after its bucket.

@@ -96,8 +96,8 @@ func (d *draft) mark(ctx context.Context, infos ...stream.Info) error {
 		return err
 	}
 	for _, info := range infos {
-		if info.Tail == 0 {
-			continue // an empty stream needs neither a link nor a mark
+		if info.Tail == 0 && !d.extended() {
+			continue // the mark of an empty stream covers only its close
 		}
 		mark := wake.MarkAt(info, info.Tail)
 		if d.finished.blocks[mark.Block] == (wake.Block{}) {
@@ -142,8 +142,8 @@ func (f finished) sets(id string) (sets []stream.MetadataSet) {
 	return sets
 }
 
-// retire replaces the links of finished streams by marks, if there are many or the subscription needs the room. It must not
-// be called during a lease, whose holder expects the streams that it was shown.
+// retire replaces the links of finished streams by marks, if there are many or the subscription needs the room. The holder of
+// a lease expects the streams that it was shown, unless it asks for a new list.
 func (d *draft) retire(ctx context.Context, views []wake.View) error {
 	var infos []stream.Info
 	for _, view := range views {
@@ -171,9 +171,10 @@ func (d *draft) retire(ctx context.Context, views []wake.View) error {
 const maxBackfillBlocks = 100_000
 
 // backfill links the streams that the pattern of a new subscription selects. They are linked at their tails, because their
-// past does not matter. So closed ones are finished, and most of these get marks.
+// past does not matter. So closed ones are finished, and most of these get marks. If their past is wanted, they are left to be
+// found like newer streams.
 func (d *draft) backfill(ctx context.Context) error {
-	if d.head.Config.Pattern == "" {
+	if d.head.Config.Pattern == "" || d.head.Config.FromBeginning {
 		return nil
 	}
 	if err := d.allowance.expect(ctx, listingWork); err != nil {

@@ -171,7 +171,7 @@ func (w *world) wantErr(err, want error) {
 
 func (w *world) claim(id, worker string) subscription.Claim {
 	w.t.Helper()
-	claim, err := w.Claim(context.Background(), id, worker)
+	claim, err := w.Claim(context.Background(), id, worker, subscription.Terms{})
 	w.check(err)
 	return claim
 }

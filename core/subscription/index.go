@@ -163,8 +163,11 @@ type entry struct {
 	dirty   dirty // for the next reconciliation
 	judging dirty // of the reconciliation under way
 	backlog backlog
-	waiting int64 // memory of these three, as scheduler.waiting counts it
+	waiting int64 // memory of these three and of the shortlist, as scheduler.waiting counts it
 	room    int   // for further links, at the last reconciliation
+
+	shortlist *shortlist // nil unless the holder of the lease asks for work; dropped whenever it may be incomplete
+	leased    bool       // at the last reconciliation
 
 	due     bool // needs a reconciliation
 	busy    bool // a reconciliation, or the handover to another node, is under way
@@ -241,6 +244,13 @@ func (d *dirty) add(path string) {
 		d.paths = make(map[string]struct{})
 	}
 	d.paths[path], d.bytes = struct{}{}, d.bytes+pathMemory(path)
+}
+
+func (d *dirty) remove(path string) {
+	if _, known := d.paths[path]; known {
+		delete(d.paths, path)
+		d.bytes -= pathMemory(path)
+	}
 }
 
 func (d *dirty) empty() bool { return d.scope == named && len(d.paths) == 0 }

@@ -49,7 +49,7 @@ func jobPath(i int) string { return fmt.Sprintf("jobs/%d-%d", i%7, i) }
 func (j *jobs) work() bool {
 	j.t.Helper()
 	synctest.Wait()
-	c, err := j.Claim(j.t.Context(), "s", "worker")
+	c, err := j.Claim(j.t.Context(), "s", "worker", subscription.Terms{})
 	if errors.Is(err, wake.ErrNoPending) {
 		return false
 	}
@@ -239,9 +239,9 @@ func TestAnAckSaysThatStreamsWithoutLinksFollow(t *testing.T) {
 					for _, view := range claim.Streams {
 						acks = append(acks, subscription.Ack{Stream: view.Path, Offset: view.Tail})
 					}
-					var err error
-					next, err = j.Ack(t.Context(), "s", report(claim, true, acks...))
+					p, err := j.Ack(t.Context(), "s", report(claim, true, acks...))
 					j.check(err)
+					next = p.NextWake
 				}
 				j.wantDoneOnce(j.created)
 				j.wantFailure("")
@@ -384,7 +384,7 @@ func TestNoJobIsLostOrRepeatedWhateverFails(t *testing.T) {
 }
 
 func (j *jobs) workUnreliably(confirmed map[string]bool) {
-	c, err := j.Claim(j.t.Context(), "s", "worker")
+	c, err := j.Claim(j.t.Context(), "s", "worker", subscription.Terms{})
 	if err != nil {
 		return
 	}

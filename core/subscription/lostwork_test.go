@@ -94,8 +94,8 @@ func TestAWorkerIsWokenOnceForAStreamThatHasNothingLeft(t *testing.T) {
 		w.restart(0)
 		c := w.claim("s", "worker")
 		w.wantCursor(c.Streams[0], 3, 3)
-		if next, err := w.Ack(w.t.Context(), "s", report(c, true)); next || err != nil {
-			t.Errorf("another wake follows: %v, %v", next, err)
+		if p, err := w.Ack(w.t.Context(), "s", report(c, true)); p.NextWake || err != nil {
+			t.Errorf("another wake follows: %v, %v", p.NextWake, err)
 		}
 		if d := w.describe("s"); d.Skipped != 3 || *d.Work != (subscription.Work{}) {
 			t.Errorf("%d bytes skipped, %+v", d.Skipped, d.Work)

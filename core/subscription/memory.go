@@ -28,8 +28,8 @@ const unlimited = math.MaxInt64 / 8
 
 // Estimates of what an operation holds, in bytes.
 const (
-	linkWork    = 256     // for a link that it has read
-	streamWork  = 1280    // for the tail, the view and the staged link of a stream, without the copies of its path
+	linkWork    = 320     // for a link that it has read, without the error of its attempt
+	streamWork  = 1408    // for the tail, the view and the staged link of a stream, without the copies of its path
 	listingWork = 2 << 20 // for one step of a listing
 	freeWork    = 8 << 10 // is not counted, because the limits of connections and deliveries bound the sum
 	minGrant    = 64 << 10
@@ -135,6 +135,9 @@ func (s *scheduler) limitWaiting(e *entry) {
 	if e.dirty.bytes > fewWaiting {
 		e.dirty = dirty{scope: selected}
 	}
+	if e.shortlist.memory() > fewWaiting {
+		e.shortlist = nil
+	}
 	if e.backlog.bytes > fewWaiting && !e.busy {
 		e.backlog = e.backlog.shed()
 	}
@@ -144,7 +147,7 @@ func (s *scheduler) limitWaiting(e *entry) {
 func (s *scheduler) countWaiting(e *entry) {
 	s.waiting -= e.waiting
 	if e.waiting = 0; !e.dropped {
-		e.waiting = e.dirty.bytes + e.judging.bytes + e.backlog.bytes
+		e.waiting = e.dirty.bytes + e.judging.bytes + e.backlog.bytes + e.shortlist.memory()
 	}
 	s.waiting += e.waiting
 }

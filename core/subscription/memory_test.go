@@ -113,7 +113,7 @@ func TestNoJobIsLostWhileItsLinkWaitsForMemory(t *testing.T) {
 					j.work()
 				case 3:
 					synctest.Wait()
-					if c, err := j.Claim(j.t.Context(), "s", "worker"); err == nil {
+					if c, err := j.Claim(j.t.Context(), "s", "worker", subscription.Terms{}); err == nil {
 						j.add(random.IntN(80))
 						j.record(c.Streams)
 						j.finish("s", c)

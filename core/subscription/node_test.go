@@ -97,7 +97,7 @@ func (s *site) add(from, to int) {
 
 // work acknowledges all that one claim shows, and returns how many streams were pending.
 func (s *site) work() (pending int) {
-	c, err := s.Claim(s.t.Context(), "s", "worker")
+	c, err := s.Claim(s.t.Context(), "s", "worker", subscription.Terms{})
 	if errors.Is(err, wake.ErrNoPending) {
 		return 0
 	}
@@ -122,7 +122,7 @@ func TestRetriesWriteNothingToAFullDisk(t *testing.T) {
 		defer disk.SetFree(-1)
 		s.add(0, 1)
 		time.Sleep(time.Second)
-		_, err := s.Claim(t.Context(), "s", "worker")
+		_, err := s.Claim(t.Context(), "s", "worker", subscription.Terms{})
 		s.check(err)
 		_, err = s.node.Create(t.Context(), &stream.Command{Name: "v1/filler", Expiry: stream.Forever()})
 		s.check(err)

@@ -35,17 +35,17 @@ func TestClaimAckRelease(t *testing.T) {
 		}
 
 		c := w.claim("s", "worker-1")
-		_, err := w.Claim(ctx, "s", "worker-2")
+		_, err := w.Claim(ctx, "s", "worker-2", subscription.Terms{})
 		held := new(wake.HeldError)
 		if !errors.As(err, &held) || held.Holder != "worker-1" || held.Generation != 1 {
 			t.Errorf("second claim: %v", err)
 		}
-		next, err := w.Ack(ctx, "s", report(c, true, w.ack("events/a", 3)))
+		p, err := w.Ack(ctx, "s", report(c, true, w.ack("events/a", 3)))
 		w.check(err)
-		if next {
+		if p.NextWake {
 			t.Error("nothing is pending")
 		}
-		_, err = w.Claim(ctx, "s", "worker-1")
+		_, err = w.Claim(ctx, "s", "worker-1", subscription.Terms{})
 		w.wantErr(err, wake.ErrNoPending)
 
 		// An append may be claimed before its hint is looked at.
@@ -76,9 +76,9 @@ func TestAcksAreJudged(t *testing.T) {
 			w.wantErr(err, wake.ErrInvalidOffset)
 		}
 		w.wantLinks("s", "events/a glob 3")
-		next, err := w.Ack(ctx, "s", report(c, true, w.ack("/events/a/", 4)))
+		p, err := w.Ack(ctx, "s", report(c, true, w.ack("/events/a/", 4)))
 		w.check(err)
-		if !next {
+		if !p.NextWake {
 			t.Error("one byte is pending")
 		}
 	})
@@ -116,10 +116,10 @@ func TestAcksOfStreamsThatAreGone(t *testing.T) {
 		}
 		w.streams.Write("events/c", "123456789")
 		for _, done := range []bool{false, true} {
-			next, err := w.Ack(ctx, "s", report(c, done, acks...))
+			p, err := w.Ack(ctx, "s", report(c, done, acks...))
 			w.check(err)
-			if next != done {
-				t.Errorf("next wake %v when done is %v", next, done)
+			if p.NextWake != done {
+				t.Errorf("next wake %v when done is %v", p.NextWake, done)
 			}
 		}
 		w.wantLinks("s", "events/a glob 5\nevents/c glob 0\nmanual explicit 0")
@@ -227,7 +227,7 @@ func TestAClaimWithoutWorkEndsTheWake(t *testing.T) {
 			t.Fatalf("%d wake events", n)
 		}
 		w.streams.Delete("events/a")
-		_, err := w.Claim(context.Background(), "s", "worker")
+		_, err := w.Claim(context.Background(), "s", "worker", subscription.Terms{})
 		w.wantErr(err, wake.ErrNoPending)
 		w.wantLinks("s", "")
 		w.streams.Write("events/b", "1")
@@ -247,7 +247,7 @@ func TestOneOfManyClaimsWins(t *testing.T) {
 			winner := make(chan subscription.Claim, 16)
 			for range 16 {
 				claims.Go(func() {
-					c, err := w.Claim(context.Background(), "s", "worker")
+					c, err := w.Claim(context.Background(), "s", "worker", subscription.Terms{})
 					if held := new(wake.HeldError); err == nil {
 						won.Add(1)
 						winner <- c

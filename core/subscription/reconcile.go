@@ -21,6 +21,7 @@ type job struct {
 	dirty    dirty
 	backlog  backlog
 	settle   bool // see entry.unsettled
+	refile   bool // the holder of the lease asks for work, so explicit links are followed without waiting for its end
 
 	listed  bool        // the reconciliation has taken its step of a listing; a conflict does not repeat it
 	deleted wake.Blocks // marks of streams that this listing did not find
@@ -44,6 +45,7 @@ func (m *Manager) reconcile(j job) (o outcome, err error) {
 			m.unsettle(j.id)
 			return o, wrap("settle", err)
 		}
+		m.tell(func(*scheduler) { j.entry.shortlist = nil })
 	}
 	o.committed, err = m.update(m.ctx, j.id, func(d *draft) error {
 		now := m.now()
@@ -107,22 +109,23 @@ func (m *Manager) stage(ctx context.Context, d *draft, j *job, o *outcome) (err 
 
 // prepare updates the index before streams are read, so that later appends are reported, and takes a step of a listing.
 func (m *Manager) prepare(ctx context.Context, d *draft, j *job, idle bool) (err error) {
-	if j.listed && j.backlog.of == (identity{d.head.Created, d.head.Hash}) {
+	if j.listed && j.backlog.of == identityOf(d.head) {
 		return nil
 	}
-	fresh := j.backlog.of != identity{d.head.Created, d.head.Hash}
+	fresh := j.backlog.of != identityOf(d.head)
 	if fresh { // the reports so far were about the streams of its predecessor
 		j.dirty.widen(linked)
 	}
 	j.backlog, j.listed, j.deleted = j.backlog.adopt(d.head, j.dirty), false, nil
-	if fresh || idle && j.dirty.scope >= linked {
+	if fresh || (idle || j.refile) && j.dirty.scope >= linked {
 		patterns, err := d.patterns(ctx)
 		if err != nil {
 			return err
 		}
-		if j.filed = d.version; !slices.Equal(patterns, j.patterns) {
+		if j.filed, j.refile = d.version, false; !slices.Equal(patterns, j.patterns) {
 			m.tell(func(s *scheduler) { s.file(j.entry, patterns) })
 			m.follower.Await(ctx)
+			m.tell(func(*scheduler) { j.entry.shortlist = nil })
 			j.patterns = patterns
 		}
 	}
@@ -155,10 +158,15 @@ func (d *draft) tidy(ctx context.Context) ([]wake.View, error) {
 	if err == nil {
 		err = d.retire(ctx, views)
 	}
+	return d.remaining(views), err
+}
+
+// remaining removes the views whose links the draft drops.
+func (d *draft) remaining(views []wake.View) []wake.View {
 	return slices.DeleteFunc(views, func(view wake.View) bool {
 		link, staged := d.staged[view.Path]
 		return staged && link == nil
-	}), err
+	})
 }
 
 // examine wakes an idle subscription if one of its dirty streams has unacknowledged bytes.
@@ -180,5 +188,6 @@ func (d *draft) wakeIfPending(views []wake.View) bool {
 	if pending {
 		d.set(d.head.Wake(d.now(), newWakeID(), path))
 	}
+	d.stamp(views)
 	return pending
 }

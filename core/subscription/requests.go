@@ -15,7 +15,7 @@ import (
 )
 
 // Create makes a subscription, or confirms one that has the same configuration
-// (created is then false). Streams that exist are linked at their tails. The
+// (created is then false). Streams that exist are linked at their tails, unless the configuration says otherwise. The
 // base is the absolute URL of the control root, for callbacks; confirming with
 // another one replaces it. scope is the client's Scope. Errors wrap wake.ErrInvalid,
 // webhook.ErrRejected, stream.ErrNoBucket, ErrExists or ErrLimit.
@@ -125,6 +125,15 @@ type Description struct {
 	KeyID   string      // of the webhook signing key in force
 	Stalled bool        // this node drives it, and cannot read its streams or commit
 	Work    *Work       // nil if its streams could not be read in time
+	Pending []Pending   // the streams of Work, in the order of paths; new ones are not in Streams yet
+}
+
+// Pending is the work of one stream.
+type Pending struct {
+	Link    wake.Link
+	Bytes   uint64
+	Since   int64 // see wake.View.PendingSince
+	Attempt *Attempt
 }
 
 // Work is what a subscription's streams have pending.
@@ -139,18 +148,18 @@ const workTimeout = time.Second
 
 // work sums up the pending streams, with new ones that the next claim would link. Unless a worker has the lease, it stages the
 // skipping of trimmed bytes.
-func (m *Manager) work(ctx context.Context, d *draft) *Work {
+func (m *Manager) work(ctx context.Context, d *draft) (w *Work, pending []Pending) {
 	ctx, cancel := context.WithTimeout(ctx, workTimeout)
 	defer cancel()
 	b, in := m.unjudged(d.head.ID)
 	if _, err := d.discover(ctx, b.adopt(d.head, in), in); err != nil {
-		return nil
+		return nil, nil
 	}
 	links, err := d.known(ctx, dirty{scope: linked})
 	if err != nil {
-		return nil
+		return nil, nil
 	}
-	w := new(Work)
+	w, now := new(Work), m.now()
 	for _, link := range links {
 		info := d.tails[link.Path]
 		view, ok := d.view(link, info, info.Name != "")
@@ -158,11 +167,12 @@ func (m *Manager) work(ctx context.Context, d *draft) *Work {
 			view = d.skip(view)
 		}
 		if ok && view.Pending() {
-			since := cmp.Or(info.Touched, m.now())
+			since := view.PendingSince(now)
+			pending = append(pending, Pending{view.Link, view.Unread(), since, presentAttempt(view.Attempt, now)})
 			w.Streams, w.Bytes, w.Since = w.Streams+1, w.Bytes+view.Unread(), min(since, cmp.Or(w.Since, d.head.Since, since))
 		}
 	}
-	return w
+	return w, pending
 }
 
 // Failure returns why the subscription cannot do its work, or "" if it can.
@@ -185,11 +195,11 @@ func (m *Manager) Describe(ctx context.Context, id string) (Description, error) 
 	if err != nil {
 		return Description{}, err
 	}
-	work := m.work(ctx, d)
+	work, pending := m.work(ctx, d)
 	if err := m.confirmBucket(ctx, d.head); err != nil {
 		return Description{}, err
 	}
-	description := Description{Subscription: d.head, Streams: links, Work: work}
+	description := Description{Subscription: d.head, Streams: links, Work: work, Pending: pending}
 	m.tell(func(s *scheduler) {
 		e := s.entries[id]
 		description.Stalled = e != nil && (e.stalled || e.unrecorded)
@@ -322,7 +332,7 @@ func (d *draft) linkExplicit(ctx context.Context, paths []string) error {
 			return err
 		}
 		link = wake.LinkAtTail(path, true, info)
-		if d.version != 0 && d.head.Config.Selects(path) {
+		if d.head.Config.FromBeginning || d.version != 0 && d.head.Config.Selects(path) {
 			link, _ = d.finished.blocks.Link(path, info)
 			link.Explicit = true
 		}

@@ -76,7 +76,7 @@ func TestRestartWhileLeasedHonoursTheDeadline(t *testing.T) {
 		c := w.claim("s", "worker-1")
 		before := wakeEvents(w)
 		w.restart(4 * time.Second)
-		_, err := w.Claim(context.Background(), "s", "worker-2")
+		_, err := w.Claim(context.Background(), "s", "worker-2", subscription.Terms{})
 		if held := new(wake.HeldError); !errors.As(err, &held) {
 			t.Errorf("claim of a held lease: %v", err)
 		}
@@ -150,7 +150,7 @@ func TestTwoManagersNeverShareALease(t *testing.T) {
 			w.streams.Write("events/a", "1")
 			synctest.Wait()
 			c := w.claim("s", "here")
-			_, err := other.Claim(context.Background(), "s", "there")
+			_, err := other.Claim(context.Background(), "s", "there", subscription.Terms{})
 			if held := new(wake.HeldError); !errors.As(err, &held) {
 				t.Fatalf("claim elsewhere: %v", err)
 			}

@@ -33,8 +33,9 @@ func Restore(key string, value []byte, find func(stream.Name) (stream.Info, erro
 	case err != nil || link.Left(info, true) || info.Check(link.Acked) == nil:
 		return nil, err
 	}
-	link.Acked = info.Resume(link.Acked)
-	return link.Encode(), nil
+	moved := link.MoveTo(info.Resume(link.Acked))
+	moved.Skipped = link.Skipped
+	return moved.Encode(), nil
 }
 
 // BucketCreated returns the newest creation time of a bucket that its subscriptions in these groups record, or 0. A

@@ -114,6 +114,7 @@ func (s *scheduler) collect() {
 		}
 		s.index.find(string(name), func(e *entry) {
 			e.dirty.add(name.Path())
+			s.shortlist(e, name.Path())
 			s.limitWaiting(e)
 			if e.idle || e.wantsLinks() && !e.busy && !e.stalled {
 				due[e], wanted = struct{}{}, wanted || e.idle
@@ -135,6 +136,7 @@ func (s *scheduler) collect() {
 func (s *scheduler) missed() {
 	for _, e := range s.entries {
 		e.dirty.widen(selected)
+		e.shortlist = nil
 		if !e.busy && !e.stalled {
 			s.enqueue(e)
 		}
@@ -229,6 +231,7 @@ func (s *scheduler) begin(e *entry) {
 		s.hints.Unmute()
 		j := job{entry: e, id: e.id, patterns: e.patterns, filed: e.filed, sent: e.sent(), dirty: e.judging, backlog: e.backlog}
 		j.settle, e.unsettled = e.unsettled, false
+		j.refile = e.shortlist != nil
 		if e.delivery != nil {
 			j.event, j.again = e.delivery.event, e.delivery.again
 		}
@@ -244,7 +247,7 @@ func (s *scheduler) begin(e *entry) {
 func (s *scheduler) leads(e *entry) bool {
 	term := s.metadata.Term(Home(e.id))
 	if term != e.term {
-		e.term = term
+		e.term, e.shortlist = term, nil
 		e.dirty.widen(selected)
 	}
 	return term != 0
@@ -263,6 +266,9 @@ func (s *scheduler) reconciled(e *entry, o outcome, err error) {
 		e.room = max(s.options.Limits.Links-o.head.Links, 0)
 		e.unrecorded = e.unrecorded && o.head.Phase == wake.Waking
 		e.bucketCreated, e.filed = o.head.BucketCreated, o.filed
+		if e.leased = o.head.Phase == wake.Leased; !e.leased {
+			e.shortlist = nil
+		}
 		s.watch(e, wakeStreamOf(o.head))
 	}
 	s.count(e)
@@ -387,11 +393,20 @@ func (m *Manager) unsettle(id string) {
 
 // changed schedules the reconciliation of a subscription that a request or a delivery
 // has, or may have, changed.
-func (m *Manager) changed(id string) {
+func (m *Manager) changed(id string) { m.tell(func(s *scheduler) { s.review(s.entry(id)) }) }
+
+func (s *scheduler) review(e *entry) {
+	e.changed = true
+	e.dirty.widen(linked)
+	s.enqueue(e)
+}
+
+// renewed is changed for a request that has left the lease with its worker. A driver that knows of the lease has a timer for its
+// earlier deadline, and checks all links when it ends.
+func (m *Manager) renewed(id string) {
 	m.tell(func(s *scheduler) {
-		e := s.entry(id)
-		e.changed = true
-		e.dirty.widen(linked)
-		s.enqueue(e)
+		if e := s.entry(id); !e.leased {
+			s.review(e)
+		}
 	})
 }

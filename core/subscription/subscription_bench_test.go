@@ -71,7 +71,7 @@ func BenchmarkClaimAndAck(b *testing.B) {
 
 func round(b *testing.B, m *subscription.Manager) {
 	b.Helper()
-	claim, err := m.Claim(context.Background(), "s", "worker")
+	claim, err := m.Claim(context.Background(), "s", "worker", subscription.Terms{})
 	if err != nil {
 		b.Fatal(err)
 	}

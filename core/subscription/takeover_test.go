@@ -143,7 +143,7 @@ func TestChangesThatAreNeverHandedOverAreFound(t *testing.T) {
 			synctest.Wait()
 			add(w)
 			w.changeElsewhere(func(m *subscription.Manager) error {
-				c, err := m.Claim(w.t.Context(), "s", "worker")
+				c, err := m.Claim(w.t.Context(), "s", "worker", subscription.Terms{})
 				w.check(err)
 				_, err = m.Ack(w.t.Context(), "s", report(c, true, w.ack("events/a", 1)))
 				return err

@@ -95,7 +95,7 @@ func TestChangesInDoubtHaveTheirConsequences(t *testing.T) {
 		w.streams.Write("events/a", "1")
 		events := wakeEvents(w)
 		w.doubt(func() error {
-			_, err := w.Claim(context.Background(), "s", "worker")
+			_, err := w.Claim(context.Background(), "s", "worker", subscription.Terms{})
 			return err
 		})
 		time.Sleep(10 * time.Second)

@@ -24,6 +24,9 @@ type StreamView struct {
 	Tail    string `json:"tail_offset"`
 	Pending bool   `json:"has_pending"`
 	Skipped uint64 `json:"skipped_bytes,omitempty"`
+
+	Closed  bool     `json:"closed,omitempty"` // like Attempt, only with the Extension
+	Attempt *Attempt `json:"attempt,omitempty"`
 }
 
 func present(views []wake.View) []StreamView {
@@ -44,18 +47,19 @@ type Claim struct {
 	Token      string       `json:"token"`
 	Streams    []StreamView `json:"streams"`
 	LeaseTTL   int64        `json:"lease_ttl_ms"`
+	Extensions []string     `json:"extensions,omitempty"`
 }
 
 // Claim gives the lease of a pull-wake subscription to a worker. Errors wrap
 // ErrNotFound, wake.ErrInvalid, wake.ErrNoPending or a *wake.HeldError.
-func (m *Manager) Claim(ctx context.Context, id, worker string) (Claim, error) {
+func (m *Manager) Claim(ctx context.Context, id, worker string, terms Terms) (Claim, error) {
 	if worker == "" || len(worker) > MaxWorker {
 		return Claim{}, fmt.Errorf("%w: worker must have 1 to %d bytes", wake.ErrInvalid, MaxWorker)
 	}
 	var claim Claim
 	var refusal error
 	err := m.change(ctx, id, func(d *draft) (err error) {
-		claim, err = m.claim(ctx, d, worker)
+		claim, err = m.claim(ctx, d, worker, terms)
 		if refusal = nil; errors.Is(err, wake.ErrNoPending) {
 			refusal, err = err, nil
 			if d.head.Phase != wake.Idle { // it is over all the same, and must not keep the next one away
@@ -67,7 +71,7 @@ func (m *Manager) Claim(ctx context.Context, id, worker string) (Claim, error) {
 	return claim, errors.Join(err, refusal)
 }
 
-func (m *Manager) claim(ctx context.Context, d *draft, worker string) (Claim, error) {
+func (m *Manager) claim(ctx context.Context, d *draft, worker string, terms Terms) (Claim, error) {
 	if err := expect(d.head, wake.PullWake); err != nil {
 		return Claim{}, err
 	}
@@ -75,7 +79,11 @@ func (m *Manager) claim(ctx context.Context, d *draft, worker string) (Claim, er
 	if _, err := d.head.Claim(m.now(), worker, wakeID); err != nil { // before any stream is read
 		return Claim{}, err
 	}
-	if err := m.catchUp(ctx, d); err != nil {
+	lease, err := d.agree(terms)
+	if err == nil {
+		err = m.catchUp(ctx, d)
+	}
+	if err != nil {
 		return Claim{}, err
 	}
 	views, err := d.views(ctx, dirty{scope: linked})
@@ -92,9 +100,17 @@ func (m *Manager) claim(ctx context.Context, d *draft, worker string) (Claim, er
 	if err != nil {
 		return Claim{}, err
 	}
-	d.set(head)
-	token, err := m.token(ctx, head)
-	return Claim{head.WakeID, head.Generation, token, present(views), head.Config.LeaseTTL}, err
+	head.Lease = lease
+	d.set(head.Renew(m.now()))
+	d.stamp(views)
+	claim := Claim{WakeID: head.WakeID, Generation: head.Generation, LeaseTTL: head.LeaseTTL()}
+	if head.Extended() {
+		claim.Streams, claim.Extensions = presentExtended(views, m.now()), []string{Extension}
+	} else {
+		claim.Streams = present(views)
+	}
+	claim.Token, err = m.token(ctx, head)
+	return claim, err
 }
 
 func expect(head wake.Subscription, kind wake.Kind) error {
@@ -114,25 +130,38 @@ type Report struct {
 	Generation uint64
 	Acks       []Ack
 	Done       bool
+
+	// These and Ack.Closed are ignored unless the claim has named the Extension.
+	Attempts []AttemptAt // applied after the acks
+	List     bool        // the running attempts are all that the worker handles, and it asks for more; ignored with Done
+}
+
+// Progress is the result of a Report.
+type Progress struct {
+	NextWake bool     // another wake follows
+	Stale    []string // streams whose attempts were not recorded
+	List     *List    // if the report has asked for it
 }
 
 // Ack is the offset up to which a stream is processed.
 type Ack struct {
 	Stream string
 	Offset string
+	Closed bool // so is its close
 }
 
 // Ack applies a pull-wake worker's acks, and extends its lease or, if it is done, ends
-// it. It returns true if another wake follows. Errors wrap ErrNotFound,
+// it. Errors wrap ErrNotFound,
 // ErrTooFast, keys.ErrTokenInvalid, keys.ErrTokenExpired, wake.ErrFenced, wake.ErrInvalidOffset or
 // wake.ErrInvalid; none of them moves a cursor.
-func (m *Manager) Ack(ctx context.Context, id string, r Report) (nextWake bool, err error) {
+func (m *Manager) Ack(ctx context.Context, id string, r Report) (Progress, error) {
 	return m.report(ctx, id, wake.PullWake, r, r.Done)
 }
 
-// Callback is Ack for a webhook's endpoint.
+// Callback is Ack for a webhook's endpoint. It returns true if another wake follows.
 func (m *Manager) Callback(ctx context.Context, id string, r Report) (nextWake bool, err error) {
-	return m.report(ctx, id, wake.Webhook, r, r.Done)
+	p, err := m.report(ctx, id, wake.Webhook, r, r.Done)
+	return p.NextWake, err
 }
 
 // Release ends a pull-wake worker's lease without an ack. Errors are those of
@@ -149,11 +178,12 @@ var errWait = errors.New("the report waits for its turn")
 
 // report checks the token first: without one, nobody learns which subscriptions exist. Only the holder of the lease counts
 // toward the limit, with each commit that it attempts.
-func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Report, urgent bool) (nextWake bool, err error) {
+func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Report, urgent bool) (p Progress, err error) {
 	grant, err := m.verify(ctx, id, r.Token)
 	if err != nil {
-		return false, err
+		return Progress{}, err
 	}
+	var committed func()
 	var wait time.Duration // for the turn that it has reserved
 	stage := func(d *draft) (err error) {
 		if err := cmp.Or(expect(d.head, kind), authorize(d.head, grant, r)); err != nil {
@@ -165,15 +195,22 @@ func (m *Manager) report(ctx context.Context, id string, kind wake.Kind, r Repor
 			}
 		}
 		wait = 0
-		nextWake, err = m.apply(ctx, d, r)
+		p, committed, err = m.apply(ctx, d, r)
 		return err
 	}
 	for {
-		if err = m.change(ctx, id, stage); err != errWait {
-			return nextWake, err
+		switch tried, err := m.update(ctx, id, stage); {
+		case err == nil:
+			committed()
+			return p, nil
+		case tried:
+			m.changed(id)
+			return Progress{}, err
+		case err != errWait:
+			return Progress{}, err
 		}
 		if err := backoff.Sleep(ctx, wait); err != nil {
-			return false, err
+			return Progress{}, err
 		}
 	}
 }
@@ -202,19 +239,51 @@ func (m *Manager) reserveReport(id string, urgent bool) (wait time.Duration, err
 	return wait, err
 }
 
-// apply stages a report, and returns true if another wake follows.
-func (m *Manager) apply(ctx context.Context, d *draft, r Report) (nextWake bool, err error) {
+// apply stages a report. The caller runs committed after the commit.
+func (m *Manager) apply(ctx context.Context, d *draft, r Report) (p Progress, committed func(), err error) {
+	if !d.head.Extended() {
+		r.Attempts, r.List = nil, false
+	}
+	var v survey
+	if r.List = r.List && !r.Done; r.List {
+		v, d.head.Listed = m.survey(d.head), true // before any tail is read
+	}
+	if _, err := d.known(ctx, r.streams()); err != nil {
+		return p, nil, err
+	}
 	if err := d.ack(ctx, r.Acks); err != nil {
-		return false, err
+		return p, nil, err
 	}
-	if !r.Done {
-		d.set(d.head.Renew(m.now()))
-		return false, nil
+	if p.Stale, err = d.record(ctx, r.Attempts); err != nil {
+		return p, nil, err
 	}
-	if err = finish(ctx, d); err == nil && d.head.Phase != wake.Waking {
-		err = m.wakeForUnlinked(ctx, d)
+	committed = func() { m.changed(d.head.ID) }
+	switch {
+	case r.Done:
+		if err = finish(ctx, d); err == nil && d.head.Phase != wake.Waking {
+			err = m.wakeForUnlinked(ctx, d)
+		}
+		p.NextWake = d.head.Phase == wake.Waking
+		return p, committed, err
+	case r.List:
+		d.changed = true
+		p.List, committed, err = m.listWork(ctx, d, v, r.Attempts)
+	case d.head.Config.Type == wake.PullWake:
+		committed = func() { m.renewed(d.head.ID) }
 	}
-	return d.head.Phase == wake.Waking, err
+	d.set(d.head.Renew(m.now()))
+	return p, committed, err
+}
+
+// streams returns the streams that a report names.
+func (r Report) streams() (in dirty) {
+	for _, ack := range r.Acks {
+		in.add(wake.NormalisePath(ack.Stream))
+	}
+	for _, attempt := range r.Attempts {
+		in.add(wake.NormalisePath(attempt.Stream))
+	}
+	return in
 }
 
 // verify returns the content of a token that the subscription's bucket has issued.
@@ -255,28 +324,23 @@ func authorize(head wake.Subscription, grant keys.Grant, r Report) error {
 
 // ack stages all acks.
 func (d *draft) ack(ctx context.Context, acks []Ack) error {
-	var acked dirty
-	for _, ack := range acks {
-		acked.add(wake.NormalisePath(ack.Stream))
-	}
-	if _, err := d.known(ctx, acked); err != nil {
-		return err
-	}
 	for _, ack := range acks {
 		offset, err := stream.ParseOffset(ack.Offset)
 		if err != nil {
 			return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
 		}
-		if err := d.ackOne(ctx, wake.NormalisePath(ack.Stream), offset); err != nil {
+		if err := d.ackOne(ctx, wake.NormalisePath(ack.Stream), offset, ack.Closed && d.head.Extended()); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *draft) ackOne(ctx context.Context, path string, offset stream.Offset) error {
+// ackOne stages an ack. Once the worker has asked for work, links are dropped, replaced and moved during its lease, perhaps by the
+// request that it now repeats. So its outdated acks are no error.
+func (d *draft) ackOne(ctx context.Context, path string, offset stream.Offset, closed bool) error {
 	link, ok, err := d.link(ctx, path)
-	if err != nil {
+	if err != nil || !ok && d.head.Listed {
 		return err
 	}
 	if !ok {
@@ -285,6 +349,9 @@ func (d *draft) ackOne(ctx context.Context, path string, offset stream.Offset) e
 	info, exists, err := d.tail(ctx, path)
 	if err != nil || link.Void(offset, info, exists) {
 		return err // the stream that was worked on is gone, and its cursor with it
+	}
+	if d.head.Listed && link.Passed(offset, info, exists) {
+		return nil
 	}
 	view, ok := d.view(link, info, exists)
 	if !ok {
@@ -306,7 +373,14 @@ func (d *draft) ackOne(ctx context.Context, path string, offset stream.Offset) e
 	case err != nil:
 		return err
 	}
-	if d.put(acked); acked.Acked != link.Acked {
+	if closed && (!info.Closed || acked.Acked.Position != info.Tail) {
+		return fmt.Errorf("%w: %s is not the tail of a closed stream %q", wake.ErrInvalidOffset, offset, path)
+	}
+	view.Link = acked
+	if view.CloseAcked = view.CloseAcked || closed; view.Pending() {
+		view.Since = d.now() // so streams with a backlog take turns
+	}
+	if d.put(view.Link); acked.Acked != link.Acked {
 		d.head.Since = 0
 	}
 	return nil

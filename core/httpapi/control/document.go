@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
+	"strings"
 	"time"
 
 	"ursula/core/httpapi"
@@ -30,6 +32,7 @@ type subscriptionDocument struct {
 	Holder         string           `json:"holder,omitempty"`
 	Backlog        *backlogDocument `json:"backlog,omitempty"`
 	Skipped        uint64           `json:"skipped_bytes,omitempty"`
+	Start          string           `json:"start,omitempty"` // only in the response that creates it
 }
 
 // backlogDocument is the JSON form of a subscription.Work.
@@ -56,6 +59,11 @@ type linkDocument struct {
 	Path  string `json:"path"`
 	Type  string `json:"link_type"`
 	Acked string `json:"acked_offset"`
+
+	// Only for a pending stream.
+	Bytes   *uint64               `json:"pending_bytes,omitempty"`
+	Since   string                `json:"pending_since,omitempty"`
+	Attempt *subscription.Attempt `json:"attempt,omitempty"`
 }
 
 type webhookDocument struct {
@@ -73,7 +81,7 @@ func document(d subscription.Description, base string) subscriptionDocument {
 	doc := subscriptionDocument{
 		ID: d.LocalID(), SubscriptionID: d.LocalID(), Type: d.Config.Type,
 		Pattern: optional(d.Config.Pattern), WakeStream: optional(d.Config.WakeStream),
-		Streams: linkDocuments(d.Streams), LeaseTTL: d.Config.LeaseTTL,
+		Streams: linkDocuments(d.Streams, d.Pending), LeaseTTL: d.Config.LeaseTTL,
 		CreatedAt: timestamp(d.Created),
 		Status:    "active", Description: optional(d.Config.Description), Holder: d.Holder, Skipped: d.Skipped,
 	}
@@ -92,11 +100,24 @@ func document(d subscription.Description, base string) subscriptionDocument {
 	return doc
 }
 
-func linkDocuments(links []wake.Link) []linkDocument {
+// linkDocuments returns the links, and the pending streams that the next claim will link, in the order of their paths.
+func linkDocuments(links []wake.Link, pending []subscription.Pending) []linkDocument {
+	of := func(link wake.Link) linkDocument {
+		return linkDocument{Path: link.Path, Type: link.Type(), Acked: link.Acked.String()}
+	}
+	byPath := func(a, b linkDocument) int { return strings.Compare(a.Path, b.Path) }
 	docs := make([]linkDocument, 0, len(links))
 	for _, link := range links {
-		docs = append(docs, linkDocument{link.Path, link.Type(), link.Acked.String()})
+		docs = append(docs, of(link))
 	}
+	for _, p := range pending {
+		i, linked := slices.BinarySearchFunc(docs[:len(links)], linkDocument{Path: p.Link.Path}, byPath)
+		if !linked {
+			i, docs = len(docs), append(docs, of(p.Link))
+		}
+		docs[i].Bytes, docs[i].Since, docs[i].Attempt = new(p.Bytes), timestamp(p.Since), p.Attempt
+	}
+	slices.SortFunc(docs, byPath)
 	return docs
 }
 

@@ -40,8 +40,8 @@ type Subscriptions interface {
 	AddStreams(ctx context.Context, id string, paths []string) error
 	RemoveStream(ctx context.Context, id, path string) error
 
-	Claim(ctx context.Context, id, worker string) (subscription.Claim, error)
-	Ack(ctx context.Context, id string, r subscription.Report) (nextWake bool, err error)
+	Claim(ctx context.Context, id, worker string, terms subscription.Terms) (subscription.Claim, error)
+	Ack(ctx context.Context, id string, r subscription.Report) (subscription.Progress, error)
 	Callback(ctx context.Context, id string, r subscription.Report) (nextWake bool, err error)
 	Release(ctx context.Context, id string, r subscription.Report) error
 }

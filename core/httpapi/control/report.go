@@ -11,13 +11,14 @@ import (
 
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/wake"
 )
 
 // Limits on the body of a callback, ack or release request from a subscription's worker. The worker's token is verified
 // only after the body has been decoded, so anybody can make the server decode such a body. These limits bound the
 // memory that the decoding needs.
 const (
-	maxAcks     = 20_000                  // twice the maximum number of streams in one notification to a worker
+	maxAcks     = 20_000                  // with attempts; twice the maximum number of streams in one notification to a worker
 	maxAckBytes = 2 * stream.MaxNameBytes // limit on an ack's decoded path and offset together
 	maxGap      = 1 << 20                 // most bytes of JSON to read before, between or after the acks
 )
@@ -41,10 +42,10 @@ func readReport(r *http.Request) (subscription.Report, error) {
 	return d.report, err
 }
 
-// reportDecoder decodes the JSON body of a request from a subscription's worker. It decodes the items of the "acks"
-// array one at a time, so that the JSON decoder never has to buffer the whole body.
+// reportDecoder decodes the JSON body of a request from a subscription's worker. It decodes the items of its
+// arrays one at a time, so that the JSON decoder never has to buffer the whole body.
 type reportDecoder struct {
-	text   io.LimitedReader // the body; text.N is reset to maxGap after each ack
+	text   io.LimitedReader // the body; text.N is reset to maxGap after each item
 	json   *json.Decoder
 	report subscription.Report
 }
@@ -81,23 +82,28 @@ func (d *reportDecoder) member(name string) error {
 		return d.json.Decode(&d.report.Generation)
 	case "done":
 		return d.json.Decode(&d.report.Done)
+	case "list":
+		return d.json.Decode(&d.report.List)
 	case "acks":
-		return d.acks()
+		return d.array(name, d.ack)
+	case "attempts":
+		return d.array(name, d.attempt)
 	}
 	return d.json.Decode(new(json.RawMessage))
 }
 
-func (d *reportDecoder) acks() error {
+func (d *reportDecoder) array(name string, item func() error) error {
 	switch token, err := d.json.Token(); {
 	case err != nil || token == nil:
 		return err
 	case token != json.Delim('['):
-		return errors.New("acks is not an array")
+		return fmt.Errorf("%s is not an array", name)
 	}
 	for d.json.More() {
-		if err := d.ack(); err != nil {
+		if err := item(); err != nil {
 			return err
 		}
+		d.text.N = maxGap
 	}
 	return d.expect(']')
 }
@@ -107,22 +113,37 @@ func (d *reportDecoder) ack() error {
 		Stream string `json:"stream"`
 		Path   string `json:"path"` // alias of "stream", which the protocol's reference server also accepts
 		Offset string `json:"offset"`
+		Closed bool   `json:"closed"`
 	}
 	if err := d.json.Decode(&ack); err != nil {
 		return err
 	}
-	d.text.N = maxGap
-	switch path := cmp.Or(ack.Stream, ack.Path); {
-	case path == "":
-		return errors.New("an ack names no stream")
-	case len(path)+len(ack.Offset) > maxAckBytes:
-		return errors.New("the stream or the offset of an ack is too long")
-	case len(d.report.Acks) == maxAcks:
-		return fmt.Errorf("%w: at most %d acks", errTooMany, maxAcks)
-	default:
-		d.report.Acks = append(d.report.Acks, subscription.Ack{Stream: path, Offset: ack.Offset})
-		return nil
+	path := cmp.Or(ack.Stream, ack.Path)
+	d.report.Acks = append(d.report.Acks, subscription.Ack{Stream: path, Offset: ack.Offset, Closed: ack.Closed})
+	return d.check(path, ack.Offset)
+}
+
+func (d *reportDecoder) attempt() error {
+	var attempt subscription.AttemptAt
+	if err := d.json.Decode(&attempt); err != nil {
+		return err
 	}
+	attempt.Error = wake.CutError(attempt.Error)
+	d.report.Attempts = append(d.report.Attempts, attempt)
+	return d.check(attempt.Stream, attempt.Offset)
+}
+
+// check judges the ack or attempt that was added last.
+func (d *reportDecoder) check(path, offset string) error {
+	switch {
+	case path == "":
+		return errors.New("an ack or attempt names no stream")
+	case len(path)+len(offset) > maxAckBytes:
+		return errors.New("the stream or the offset of an ack or attempt is too long")
+	case len(d.report.Acks)+len(d.report.Attempts) > maxAcks:
+		return fmt.Errorf("%w: at most %d acks and attempts", errTooMany, maxAcks)
+	}
+	return nil
 }
 
 func (d *reportDecoder) expect(want json.Delim) error {

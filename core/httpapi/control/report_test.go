@@ -22,14 +22,15 @@ type lastReport struct {
 }
 
 // Ack implements Subscriptions.
-func (l *lastReport) Ack(_ context.Context, _ string, r subscription.Report) (bool, error) {
+func (l *lastReport) Ack(_ context.Context, _ string, r subscription.Report) (subscription.Progress, error) {
 	l.Report = r
-	return false, nil
+	return subscription.Progress{}, nil
 }
 
 // Callback implements Subscriptions.
 func (l *lastReport) Callback(ctx context.Context, id string, r subscription.Report) (bool, error) {
-	return l.Ack(ctx, id, r)
+	_, err := l.Ack(ctx, id, r)
+	return false, err
 }
 
 func postReport(action, body string) (status int, report subscription.Report) {

@@ -22,10 +22,17 @@ type createRequest struct {
 	Webhook *struct {
 		URL string `json:"url"`
 	} `json:"webhook"`
-	WakeStream  string `json:"wake_stream"`
-	LeaseTTL    *int64 `json:"lease_ttl_ms"`
-	Description string `json:"description"`
+	WakeStream  string  `json:"wake_stream"`
+	LeaseTTL    *int64  `json:"lease_ttl_ms"`
+	Description string  `json:"description"`
+	Start       *string `json:"start"`
 }
+
+// The values of createRequest.Start.
+const (
+	startBeginning = "beginning"
+	startTail      = "tail"
+)
 
 func (c createRequest) config() (wake.Config, error) {
 	config := wake.Config{
@@ -39,6 +46,11 @@ func (c createRequest) config() (wake.Config, error) {
 		config.LeaseTTL = *c.LeaseTTL
 		if config.LeaseTTL == 0 { // an absent field gets the default, but an explicit 0 is invalid
 			return config, fmt.Errorf("%w: lease_ttl_ms must not be 0", wake.ErrInvalid)
+		}
+	}
+	if c.Start != nil {
+		if config.FromBeginning = *c.Start == startBeginning; !config.FromBeginning && *c.Start != startTail {
+			return config, fmt.Errorf("%w: start must be %q or %q", wake.ErrInvalid, startBeginning, startTail)
 		}
 	}
 	if err := tooMany(c.Streams); err != nil {
@@ -67,7 +79,9 @@ func tooMany(streams []string) error {
 }
 
 type claimRequest struct {
-	Worker string `json:"worker"`
+	Worker   string `json:"worker"`
+	LeaseTTL *int64 `json:"lease_ttl_ms"`
+	Closes   bool   `json:"report_closes"`
 }
 
 // readJSON reads a body that is one JSON object. httpapi.Handler bounds its size.

@@ -7,6 +7,7 @@ import (
 
 	"ursula/core/httpapi"
 	"ursula/core/httpapi/access"
+	"ursula/core/subscription"
 	"ursula/core/subscription/wake"
 )
 
@@ -58,12 +59,15 @@ func (h *handler) create(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	status := http.StatusOK
+	status, doc := http.StatusOK, document(d, base)
+	if created && config.FromBeginning {
+		doc.Start = startBeginning
+	}
 	if created {
 		status = http.StatusCreated
 		w.Header().Set("Location", base+"/subscriptions/"+url.PathEscape(r.PathValue("id")))
 	}
-	writeJSON(w, status, document(d, base))
+	writeJSON(w, status, doc)
 	return nil
 }
 
@@ -109,7 +113,7 @@ func (h *handler) claim(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &body); err != nil {
 		return err
 	}
-	claim, err := h.subscriptions.Claim(r.Context(), idOf(r), body.Worker)
+	claim, err := h.subscriptions.Claim(r.Context(), idOf(r), body.Worker, subscription.Terms{LeaseTTL: body.LeaseTTL, Closes: body.Closes})
 	if err != nil {
 		return err
 	}
@@ -121,6 +125,11 @@ func (h *handler) claim(w http.ResponseWriter, r *http.Request) error {
 type progress struct {
 	OK       bool `json:"ok"`
 	NextWake bool `json:"next_wake"`
+
+	Stale   []string                  `json:"stale,omitempty"`
+	Streams []subscription.StreamView `json:"streams,omitzero"`
+	Token   string                    `json:"token,omitempty"`
+	Failure *failureDocument          `json:"failure,omitempty"`
 }
 
 // ack serves POST subscriptions/{id}/ack.
@@ -129,11 +138,17 @@ func (h *handler) ack(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	next, err := h.subscriptions.Ack(r.Context(), idOf(r), report)
+	p, err := h.subscriptions.Ack(r.Context(), idOf(r), report)
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, progress{true, next})
+	doc := progress{OK: true, NextWake: p.NextWake, Stale: p.Stale}
+	if l := p.List; l != nil {
+		if doc.Streams, doc.Token = l.Streams, l.Token; l.Failure != "" {
+			doc.Failure = &failureDocument{Code: l.Failure, Message: l.Failure.Message()}
+		}
+	}
+	writeJSON(w, http.StatusOK, doc)
 	return nil
 }
 
@@ -147,7 +162,7 @@ func (h *handler) callback(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	writeJSON(w, http.StatusOK, progress{true, next})
+	writeJSON(w, http.StatusOK, progress{OK: true, NextWake: next})
 	return nil
 }
 

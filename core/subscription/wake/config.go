@@ -38,6 +38,9 @@ type Config struct {
 	WakeStream  string   `json:"wake_stream,omitempty"`
 	LeaseTTL    int64    `json:"lease_ttl_ms"`
 	Description string   `json:"description,omitempty"`
+
+	// FromBeginning makes the data of existing streams pending. It matters only at creation, and is neither hashed nor stored.
+	FromBeginning bool `json:"-"`
 }
 
 // Normalise returns the canonical form of c: slashes trimmed from paths,
@@ -118,12 +121,18 @@ func (c Config) CheckStreams(paths []string) error {
 
 func (c Config) checkBounds() error {
 	switch {
-	case c.LeaseTTL < MinLeaseTTL || c.LeaseTTL > MaxLeaseTTL:
-		return fmt.Errorf("%w: lease_ttl_ms must be from %d to %d", ErrInvalid, MinLeaseTTL, MaxLeaseTTL)
 	case len(c.Description) > MaxDescription:
 		return fmt.Errorf("%w: description is longer than %d bytes", ErrInvalid, MaxDescription)
 	case len(c.WebhookURL) > MaxURL:
 		return fmt.Errorf("%w: webhook.url is longer than %d bytes", ErrInvalid, MaxURL)
+	}
+	return CheckLease(c.LeaseTTL)
+}
+
+// CheckLease judges the length of a lease. The error wraps ErrInvalid.
+func CheckLease(milliseconds int64) error {
+	if milliseconds < MinLeaseTTL || milliseconds > MaxLeaseTTL {
+		return fmt.Errorf("%w: lease_ttl_ms must be from %d to %d", ErrInvalid, MinLeaseTTL, MaxLeaseTTL)
 	}
 	return nil
 }

@@ -8,7 +8,7 @@ import (
 	"ursula/core/stream"
 )
 
-// A stream is finished when it is closed and all its bytes are acknowledged. It needs no cursor then. The subscription
+// A stream is finished when it is closed and nothing of it is pending. It needs no cursor then. The subscription
 // replaces its link by a mark: one bit, addressed by the incarnation that the offset of its tail carries.
 //
 // A restore may reopen the stream. Bytes that are appended afterwards carry another incarnation, so the mark covers only
@@ -43,7 +43,7 @@ func MarkAt(info stream.Info, position uint64) Mark {
 // backwards. There is more than one only if the stream has grown after a restore.
 func Marks(info stream.Info) iter.Seq2[Mark, uint64] {
 	return func(yield func(Mark, uint64) bool) {
-		if info.Tail == 0 || !yield(MarkAt(info, info.Tail), info.Tail) {
+		if info.Tail == 0 && !info.Closed || !yield(MarkAt(info, info.Tail), info.Tail) {
 			return
 		}
 		for p := info.Past; p != nil && p.To > info.Base; p = p.Before {
@@ -97,6 +97,7 @@ func (s Blocks) Link(path string, info stream.Info) (link Link, needed bool) {
 	for mark, position := range Marks(info) {
 		if s.Has(mark) {
 			link.Acked = info.At(max(position, link.Acked.Position))
+			link.CloseAcked = info.Closed && position == info.Tail
 			return link, position < info.Tail
 		}
 	}

@@ -1,6 +1,7 @@
 package wake
 
 import (
+	"cmp"
 	"fmt"
 
 	"ursula/core/stream"
@@ -13,6 +14,15 @@ type Link struct {
 	Stream   uint64        // incarnation that Acked belongs to; 0 until there was one
 	Acked    stream.Offset // everything before it is processed, or skipped
 	Skipped  uint64        // bytes that were trimmed before they were processed, since the last ack
+
+	CloseAcked bool  // the stream's close is processed too, or came before the link
+	Since      int64 // the work at the cursor has waited at least since then; Unix milliseconds, 0 if unknown
+	Attempt    Attempt
+}
+
+// MoveTo returns the link with another cursor, and without what described the work at the old one.
+func (l Link) MoveTo(to stream.Offset) Link {
+	return Link{Path: l.Path, Explicit: l.Explicit, Stream: l.Stream, Acked: to}
 }
 
 // Type is the link's type as clients see it.
@@ -25,7 +35,7 @@ func (l Link) Type() string {
 
 // LinkAtTail links a stream whose past does not matter to the subscription.
 func LinkAtTail(path string, explicit bool, info stream.Info) Link {
-	return Link{Path: path, Explicit: explicit, Stream: info.ID, Acked: info.At(info.Tail)}
+	return Link{Path: path, Explicit: explicit, Stream: info.ID, Acked: info.At(info.Tail), CloseAcked: info.Closed}
 }
 
 // LinkAtBase links a stream that is younger than the subscription. What a fork
@@ -64,17 +74,29 @@ func (l Link) Void(o stream.Offset, info stream.Info, exists bool) bool {
 	return l.Stream != 0 && (!exists || info.Check(o) != nil)
 }
 
+// Passed reports whether an offset is of another stream than the one that exists now, or lies before the cursor.
+func (l Link) Passed(o stream.Offset, info stream.Info, exists bool) bool {
+	return !exists || info.Check(o) != nil || l.Stream == info.ID && info.Resolve(o).Position < l.Acked.Position
+}
+
 // View is a link beside its stream.
 type View struct {
 	Link
-	Info stream.Info
+	Info   stream.Info
+	Closes bool // see Subscription.Closes
 }
 
 // Tail is the offset after the stream's last byte.
 func (v View) Tail() stream.Offset { return v.Info.At(v.Info.Tail) }
 
-// Pending says that the stream has bytes that are not acknowledged, or that a worker has yet to learn of skipped ones.
-func (v View) Pending() bool { return v.Unread() > 0 || v.Skipped > 0 }
+// Pending says that the stream has bytes that are not acknowledged, or that a worker has yet to learn of skipped ones or
+// of the close.
+func (v View) Pending() bool {
+	return v.Unread() > 0 || v.Skipped > 0 || v.Closes && v.Info.Closed && !v.CloseAcked
+}
+
+// PendingSince returns a time since which a pending stream has waited at least. Without a recorded one, that is its last write.
+func (v View) PendingSince(now int64) int64 { return min(cmp.Or(v.Since, v.Info.Touched, now), now) }
 
 // Unread returns the number of bytes after the cursor.
 func (v View) Unread() uint64 { return v.Info.Tail - min(v.Acked.Position, v.Info.Tail) }
@@ -83,7 +105,9 @@ func (v View) Unread() uint64 { return v.Info.Tail - min(v.Acked.Position, v.Inf
 func (v View) Skip() (View, uint64) {
 	bytes := v.Info.First - min(v.Acked.Position, v.Info.First)
 	if bytes > 0 {
-		v.Acked, v.Skipped = v.Info.At(v.Info.First), v.Skipped+bytes
+		skipped := v.Skipped + bytes
+		v.Link = v.MoveTo(v.Info.At(v.Info.First))
+		v.Skipped = skipped
 	}
 	return v, bytes
 }
@@ -108,8 +132,9 @@ func (v View) Ack(to stream.Offset) (Link, error) {
 	case to.Position > v.Info.Tail:
 		return v.Link, fmt.Errorf("%w: %s lies beyond the tail of %q", ErrInvalidOffset, to, v.Path)
 	}
-	v.Acked, v.Skipped = v.Info.At(to.Position), 0
-	return v.Link, nil
+	link := v.MoveTo(v.Info.At(to.Position))
+	link.CloseAcked = v.CloseAcked && to.Position == v.Acked.Position
+	return link, nil
 }
 
 // FirstPending returns the path of the first pending view.

@@ -23,6 +23,7 @@ const (
 	bucketVersion = 3 // of a subscription outside the built-in bucket, with or without marks
 	linkVersion   = 2
 	skipVersion   = 3 // of a link with skipped bytes, whose number follows
+	workVersion   = 4 // of a link with an acknowledged close, a time or an attempt
 	blockVersion  = 1
 )
 
@@ -69,54 +70,89 @@ const (
 	linkAckedOfAt = 18
 	linkSize      = 26
 	skipSize      = linkSize + 8
+	linkSinceAt   = skipSize
+	linkCountAt   = 42
+	linkCrashesAt = 46
+	linkRetryAt   = 50
+	workSize      = 58 // the attempt's error follows
 
-	flagExplicit = 1 << 0
+	flagExplicit   = 1 << 0
+	flagCloseAcked = 1 << 1
+	flagRunning    = 1 << 2
 )
 
-// Encode returns the link as a record. Its path is in the record's key.
-func (l Link) Encode() []byte {
-	record := make([]byte, linkSize)
-	record[linkVersionAt] = linkVersion
-	if l.Explicit {
-		record[linkFlagsAt] = flagExplicit
+// format returns the lowest version that can hold the link, and the size of that record.
+func (l Link) format() (version byte, size int) {
+	switch {
+	case l.CloseAcked || l.Since != 0 || l.Attempt != Attempt{}:
+		return workVersion, workSize + len(l.Attempt.Error)
+	case l.Skipped > 0:
+		return skipVersion, skipSize
 	}
+	return linkVersion, linkSize
+}
+
+func (l Link) flags() (flags byte) {
+	if l.Explicit {
+		flags |= flagExplicit
+	}
+	if l.CloseAcked {
+		flags |= flagCloseAcked
+	}
+	if l.Attempt.Running {
+		flags |= flagRunning
+	}
+	return flags
+}
+
+// Encode returns the link as a record. Its path is in the record's key. Each version is a prefix of the next.
+func (l Link) Encode() []byte {
+	version, size := l.format()
+	record := make([]byte, max(size, workSize))
+	record[linkVersionAt], record[linkFlagsAt] = version, l.flags()
 	binary.BigEndian.PutUint64(record[linkStreamAt:], l.Stream)
 	binary.BigEndian.PutUint64(record[linkAckedAt:], l.Acked.Position)
 	binary.BigEndian.PutUint64(record[linkAckedOfAt:], l.Acked.Incarnation)
-	if l.Skipped > 0 {
-		record[linkVersionAt] = skipVersion
-		record = binary.BigEndian.AppendUint64(record, l.Skipped)
-	}
-	return record
+	binary.BigEndian.PutUint64(record[linkSize:], l.Skipped)
+	binary.BigEndian.PutUint64(record[linkSinceAt:], uint64(l.Since))
+	binary.BigEndian.PutUint32(record[linkCountAt:], l.Attempt.Count)
+	binary.BigEndian.PutUint32(record[linkCrashesAt:], l.Attempt.Crashes)
+	binary.BigEndian.PutUint64(record[linkRetryAt:], uint64(l.Attempt.RetryAt))
+	copy(record[workSize:], l.Attempt.Error)
+	return bytes.Clone(record[:size]) // the state machine may keep it
 }
 
 // DecodeLink reads what Link.Encode wrote. Errors wrap ErrRecord.
 func DecodeLink(path string, record []byte) (Link, error) {
-	if err := checkNewer(record, skipVersion); err != nil {
+	if err := checkNewer(record, workVersion); err != nil {
 		return Link{}, fmt.Errorf("link of %q: %w", path, err)
 	}
-	want, skipped := byte(linkVersion), uint64(0)
-	if len(record) == skipSize {
-		want, skipped = skipVersion, binary.BigEndian.Uint64(record[linkSize:])
-	} else if len(record) != linkSize {
-		return Link{}, fmt.Errorf("%w: link of %q has %d bytes", ErrRecord, path, len(record))
-	}
-	if version := record[linkVersionAt]; version != want {
-		return Link{}, fmt.Errorf("%w: link of %q has version %d", ErrRecord, path, version)
-	}
-	if flags := record[linkFlagsAt]; flags&^flagExplicit != 0 {
-		return Link{}, fmt.Errorf("%w: link of %q has flags %#x", ErrRecord, path, flags)
-	}
-	return Link{
+	var fixed [workSize]byte
+	text := record[copy(fixed[:], record):]
+	flags := fixed[linkFlagsAt]
+	l := Link{
 		Path:     path,
-		Skipped:  skipped,
-		Explicit: record[linkFlagsAt]&flagExplicit != 0,
-		Stream:   binary.BigEndian.Uint64(record[linkStreamAt:]),
+		Explicit: flags&flagExplicit != 0,
+		Stream:   binary.BigEndian.Uint64(fixed[linkStreamAt:]),
 		Acked: stream.Offset{
-			Position:    binary.BigEndian.Uint64(record[linkAckedAt:]),
-			Incarnation: binary.BigEndian.Uint64(record[linkAckedOfAt:]),
+			Position:    binary.BigEndian.Uint64(fixed[linkAckedAt:]),
+			Incarnation: binary.BigEndian.Uint64(fixed[linkAckedOfAt:]),
 		},
-	}, nil
+		Skipped:    binary.BigEndian.Uint64(fixed[linkSize:]),
+		CloseAcked: flags&flagCloseAcked != 0,
+		Since:      int64(binary.BigEndian.Uint64(fixed[linkSinceAt:])),
+		Attempt: Attempt{
+			Count:   binary.BigEndian.Uint32(fixed[linkCountAt:]),
+			Crashes: binary.BigEndian.Uint32(fixed[linkCrashesAt:]),
+			Running: flags&flagRunning != 0,
+			RetryAt: int64(binary.BigEndian.Uint64(fixed[linkRetryAt:])),
+			Error:   string(text),
+		},
+	}
+	if version, size := l.format(); version != fixed[linkVersionAt] || size != len(record) || flags != l.flags() {
+		return Link{}, fmt.Errorf("%w: link of %q has version %d, flags %#x and %d bytes", ErrRecord, path, fixed[linkVersionAt], flags, len(record))
+	}
+	return l, nil
 }
 
 // Encode returns a block that has marks as a record. Its number is in the record's key.

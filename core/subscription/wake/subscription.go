@@ -60,6 +60,10 @@ type Subscription struct {
 	Holder     string `json:"holder,omitempty"`
 	Deadline   int64  `json:"lease_deadline,omitempty"`
 
+	Lease  int64 `json:"lease_ms,omitempty"`      // length of the lease; set only if its claim was offered the worker extension
+	Listed bool  `json:"listed,omitempty"`        // the holder has asked for work, so links have changed during its lease
+	Closes bool  `json:"report_closes,omitempty"` // a close is pending until it is acknowledged
+
 	Attempts    int   `json:"failed_attempts,omitempty"` // in a row
 	NextAttempt int64 `json:"next_attempt_at,omitempty"`
 
@@ -159,12 +163,18 @@ func (s Subscription) Claim(now int64, worker, wakeID string) (Subscription, err
 // Renew extends the lease. It also proves that the wake was delivered.
 func (s Subscription) Renew(now int64) Subscription {
 	s = s.Accepted()
-	s.Phase, s.Deadline = Leased, now+s.Config.LeaseTTL
+	s.Phase, s.Deadline = Leased, now+s.LeaseTTL()
 	return s
 }
 
+// LeaseTTL returns the length of the current lease, in milliseconds.
+func (s Subscription) LeaseTTL() int64 { return cmp.Or(s.Lease, s.Config.LeaseTTL) }
+
+// Extended reports whether the holder of the lease may use the worker extension.
+func (s Subscription) Extended() bool { return s.Lease != 0 }
+
 // NeedsRenewal reports whether a quarter of the lease has passed.
-func (s Subscription) NeedsRenewal(now int64) bool { return s.Deadline-now <= s.Config.LeaseTTL*3/4 }
+func (s Subscription) NeedsRenewal(now int64) bool { return s.Deadline-now <= s.LeaseTTL()*3/4 }
 
 // Done ends the wake and forgets earlier failures.
 func (s Subscription) Done() Subscription {
@@ -184,6 +194,7 @@ func (s Subscription) Expire(now int64, draw float64) Subscription {
 
 func (s Subscription) rest() Subscription {
 	s.Phase, s.WakeID, s.Trigger, s.Holder, s.Deadline = Idle, "", "", "", 0
+	s.Lease, s.Listed = 0, false
 	return s
 }
 
@@ -229,7 +240,7 @@ const maxSkew = 60_000
 // Bounded brings forward a lease's deadline and a retry that lie further ahead than their rules allow, because the clock
 // that set them was ahead of this one. Fence does not depend on either, so a lease still has one holder.
 func (s Subscription) Bounded(now int64) (_ Subscription, changed bool) {
-	deadline, next := bound(s.Deadline, now, s.Config.LeaseTTL), bound(s.NextAttempt, now, Backoff(s.Attempts, 1))
+	deadline, next := bound(s.Deadline, now, s.LeaseTTL()), bound(s.NextAttempt, now, Backoff(s.Attempts, 1))
 	changed = deadline != s.Deadline || next != s.NextAttempt
 	s.Deadline, s.NextAttempt = deadline, next
 	return s, changed
