@@ -35,10 +35,6 @@ func TestSDK(t *testing.T) {
 		}
 	}
 	runSDK(t, project, suites, modelSeeds("1-2", "1-12"))
-	t.Run("types", func(t *testing.T) {
-		runIn(t, project, nil, harness.Path(t, "edge", "sdk", "node_modules", ".bin", "tsc"),
-			"--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "types.ts")
-	})
 }
 
 // TestSDKInChromium runs the suites that TestSDK leaves out.

@@ -137,7 +137,7 @@ export class Connection {
   }
 
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
-  readonly fetch = async (url: RequestInfo | URL, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
+  readonly fetch = async (url: string | URL | Request, { proof = isRead, ...init }: Call = {}, delivery: Delivery = { possible: false }): Promise<Response> => {
     const send = async (token: string): Promise<Response> => {
       const headers = new Headers(init.headers);
       if (token) headers.set("Authorization", `Bearer ${token}`);

@@ -1,5 +1,10 @@
 import { FetchError } from "@durable-streams/client";
 
+// The official client's declarations name this type of the DOM library, which Node's types lack. Every entry point reaches this file.
+declare module "@durable-streams/client" {
+  type BodyInit = NonNullable<RequestInit["body"]>;
+}
+
 /** A refusal by the server. */
 export class UrsulaError extends Error {
   override readonly name = "UrsulaError";
@@ -15,7 +20,7 @@ export class UrsulaError extends Error {
   }
 
   /** Returns the error of a response that is not successful. `text` is its body. */
-  static from({ status, headers, text, url }: { status: number; headers: HeadersInit; text?: string; url: string }): UrsulaError {
+  static from({ status, headers, text, url }: { status: number; headers: NonNullable<RequestInit["headers"]>; text?: string; url: string }): UrsulaError {
     const all = new Headers(headers);
     let problem: { code?: string; detail?: string } | null = null;
     try {
