@@ -1729,3 +1729,8 @@ components:
           type: string
           examples: [webhook_failed, wake_stream_missing, wake_stream_closed, wake_stream_not_json, wake_stream_full, wake_stream_unavailable, stream_limit, unavailable]
         message: { type: string }
+        reason:
+          description: The class of a webhook's last error.
+          type: string
+          examples: [http_status, timeout, lease_expired, no_address, connection_refused, connection_failed, tls_failed, invalid_response, not_sent]
+        http_status: { type: integer, description: The status with which the webhook's receiver answered. }

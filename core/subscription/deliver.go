@@ -1,7 +1,7 @@
 package subscription
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,7 +13,6 @@ import (
 	"ursula/core/stream"
 	"ursula/core/subscription/keys"
 	"ursula/core/subscription/wake"
-	"ursula/core/subscription/webhook"
 )
 
 // delivery is a wake under way, or a written wake event.
@@ -28,8 +27,8 @@ type delivery struct {
 	again   time.Time // when the event is written again, unless the wake is claimed; by the monotonic clock
 }
 
-// linksPerSlot returns the number of links for which a delivery takes one slot: the request lists all of them and stays in
-// memory until the reply. First attempts and retries together then take about l.Memory.
+// linksPerSlot returns the number of links for which a delivery takes one slot: the request may list up to mostShown of them,
+// and stays in memory until the reply. First attempts and retries together then take about l.Memory.
 func (l Limits) linksPerSlot() int {
 	const perLink = streamWork + stream.MaxNameBytes
 	return int(min(256, 1+l.Memory/int64(2*l.Deliveries*perLink)))
@@ -50,7 +49,7 @@ func (s *scheduler) deliver(e *entry, head wake.Subscription) {
 	pool, target := s.route(head)
 	size := 1
 	if head.Config.Type == wake.Webhook { // one request must not take the slots that a share leaves to others
-		size += min(head.Links/s.options.Limits.linksPerSlot(), s.options.Limits.Deliveries/4)
+		size += min(min(head.Links, mostShown)/s.options.Limits.linksPerSlot(), s.options.Limits.Deliveries/4)
 	}
 	pool.take(head.Tenant, target, size, func(release func()) {
 		s.background(func() func() {
@@ -112,14 +111,15 @@ var errSuperseded = errors.New("wake has moved on")
 
 // sent is a delivered wake with its reply.
 type sent struct {
-	views []wake.View
-	done  bool
-	event *stream.Offset // end of a wake event
+	views   []wake.View
+	done    bool
+	event   *stream.Offset    // end of a wake event
+	failure wake.WebhookError // of a request that was sent
 }
 
 // send records the attempt, then delivers the wake.
 func (m *Manager) send(ctx context.Context, d *delivery) (sent, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.options.DeliveryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, wake.DeliveryTimeout)
 	defer cancel()
 	current, views, err := m.attempt(ctx, d.head, d.repeats > 0)
 	if err == nil {
@@ -139,7 +139,8 @@ func (m *Manager) send(ctx context.Context, d *delivery) (sent, error) {
 }
 
 // attempt records the beginning of a delivery. It also links new streams and skips trimmed bytes, because the
-// wake may have waited for a slot, a retry or a worker.
+// wake may have waited for a slot, a retry or a worker. It returns the streams of a webhook's request, and ends the wake
+// if there are none any more.
 func (m *Manager) attempt(ctx context.Context, head wake.Subscription, repeated bool) (current *draft, views []wake.View, err error) {
 	err = m.change(ctx, head.ID, func(d *draft) (err error) {
 		if current = d; d.head.Phase != wake.Waking || d.head.WakeID != head.WakeID {
@@ -149,13 +150,23 @@ func (m *Manager) attempt(ctx context.Context, head wake.Subscription, repeated 
 			if err := m.catchUp(ctx, d); err != nil {
 				return err
 			}
-			views, err = d.views(ctx, dirty{scope: linked})
+			if views, err = d.views(ctx, dirty{scope: linked}); err != nil {
+				return err
+			}
+		}
+		if head.Config.Type == wake.Webhook {
+			if views = d.page(views); len(views) == 0 {
+				return finish(ctx, d)
+			}
 		}
 		if d.head.Late(m.now()) { // last, because reading the streams may take longer than a lease
 			d.set(d.head.Attempt(m.now()))
 		}
-		return err
+		return nil
 	})
+	if err == nil && current.head.WakeID != head.WakeID {
+		err = errSuperseded
+	}
 	return current, views, err
 }
 
@@ -174,6 +185,8 @@ func (m *Manager) conclude(ctx context.Context, head wake.Subscription, sent sen
 			d.set(d.head.Failed(m.now(), draw()))
 			if head.Config.Type == wake.PullWake {
 				d.head.Cause = causeOf(failure)
+			} else {
+				d.head.LastError = cmp.Or(sent.failure, wake.WebhookError{Reason: wake.NotSent})
 			}
 		case head.Config.Type == wake.Webhook || d.head.Failing():
 			d.set(d.head.Accepted())
@@ -213,12 +226,12 @@ func finish(ctx context.Context, d *draft) error {
 	return err
 }
 
-// forgetSkipped ends the reports of skipped bytes in streams that have nothing else. The wake has shown them, and a worker that
-// acknowledges only messages would be woken for ever.
+// forgetSkipped ends the reports of skipped bytes in streams that the wake has shown and that have nothing else. A worker that
+// acknowledges only messages would otherwise be woken for ever.
 func (d *draft) forgetSkipped(ctx context.Context) error {
 	links, err := d.known(ctx, dirty{scope: linked})
 	for _, link := range links {
-		if link.Skipped > 0 && (wake.View{Link: link, Info: d.tails[link.Path]}).Unread() == 0 {
+		if link.Skipped > 0 && d.head.Page.Has(link.Path) && (wake.View{Link: link, Info: d.tails[link.Path]}).Unread() == 0 {
 			link.Skipped = 0
 			d.put(link)
 		}
@@ -245,48 +258,6 @@ func (m *Manager) announce(ctx context.Context, head wake.Subscription) (sent, e
 		return sent{}, wrap("append wake event", err)
 	}
 	return sent{event: &end}, nil
-}
-
-// notification is the body of a webhook request (PROTOCOL.md 7.1).
-type notification struct {
-	SubscriptionID string       `json:"subscription_id"`
-	WakeID         string       `json:"wake_id"`
-	Generation     uint64       `json:"generation"`
-	Streams        []StreamView `json:"streams"`
-	CallbackURL    string       `json:"callback_url"`
-	CallbackToken  string       `json:"callback_token"`
-}
-
-// request sends a webhook's request.
-func (m *Manager) request(ctx context.Context, head wake.Subscription, views []wake.View) (sent, error) {
-	request, err := m.compose(ctx, head, views)
-	if err != nil {
-		return sent{}, err
-	}
-	reply, err := m.options.Sender.Send(ctx, request)
-	return sent{views: views, done: reply.Done}, err
-}
-
-func (m *Manager) compose(ctx context.Context, head wake.Subscription, views []wake.View) (webhook.Request, error) {
-	token, err := m.token(ctx, head)
-	if err != nil {
-		return webhook.Request{}, err
-	}
-	var text bytes.Buffer
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false) // escapes could make paths six times as long
-	err = e.Encode(notification{
-		SubscriptionID: head.LocalID(), WakeID: head.WakeID, Generation: head.Generation,
-		Streams:       present(views),
-		CallbackURL:   head.Base + "/subscriptions/" + url.PathEscape(head.LocalID()) + "/callback",
-		CallbackToken: token,
-	})
-	if err != nil {
-		return webhook.Request{}, wrap("encode notification", err)
-	}
-	body := bytes.TrimSuffix(text.Bytes(), []byte("\n"))
-	signature, err := m.keysOf(head).Signature(ctx, m.options.Now(), body)
-	return webhook.Request{URL: head.Config.WebhookURL, Signature: signature, Body: body}, err
 }
 
 func (m *Manager) token(ctx context.Context, head wake.Subscription) (string, error) {

@@ -24,8 +24,7 @@ type Options struct {
 	// Nil is for a standalone node.
 	HandOver func(ctx context.Context, id string) error
 
-	DeliveryTimeout time.Duration // of one webhook request or wake event; 30 s
-	TokenTTL        time.Duration // of callback and claim tokens; 24 h
+	TokenTTL time.Duration // of callback and claim tokens; 24 h
 }
 
 // Limits bound what subscriptions may hold. The zero value of a field means its
@@ -81,7 +80,6 @@ func (o Options) withDefaults() Options {
 	if o.HandOver == nil {
 		o.HandOver = func(context.Context, string) error { return errNoDriver }
 	}
-	o.DeliveryTimeout = cmp.Or(o.DeliveryTimeout, 30*time.Second)
 	o.TokenTTL = cmp.Or(o.TokenTTL, 24*time.Hour)
 	o.Limits = o.Limits.withDefaults()
 	return o

@@ -175,7 +175,7 @@ func examine(ctx context.Context, d *draft, in dirty) error {
 	if err != nil {
 		return err
 	}
-	if !d.wakeIfPending(views) && in.scope >= linked && (d.head.Failing() || d.head.Since != 0) {
+	if !d.wakeIfPending(views) && in.scope >= linked && (d.head.Failing() || d.head.LastError.Reason != "" || d.head.Since != 0) {
 		d.set(d.head.Done()) // the work is gone, so no retry follows
 		d.head.Since = 0
 	}

@@ -276,6 +276,9 @@ func (s *scheduler) reconciled(e *entry, o outcome, err error) {
 	s.limitWaiting(e)
 	e.changed = e.changed || o.committed
 	if err == nil && o.step.Do == wake.Expire {
+		if o.head.Config.Type == wake.Webhook {
+			s.options.Log.Warn("lease of a webhook's wake has expired", "id", e.id, "generation", o.head.Generation, "reason", o.head.LastError.Reason)
+		}
 		e.cancel()
 		e.dirty.widen(linked)
 	}

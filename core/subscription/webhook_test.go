@@ -31,7 +31,7 @@ func TestSynchronousDoneAcknowledgesTheSnapshot(t *testing.T) {
 		if d.CallbackURL != base+"/subscriptions/s/callback" {
 			t.Errorf("callback URL %s", d.CallbackURL)
 		}
-		if len(d.Streams) != 2 || d.Streams[0].Path != "events/new" || !d.Streams[0].Pending || d.Streams[1].Pending {
+		if len(d.Streams) != 1 || d.Streams[0].Path != "events/new" || !d.Streams[0].Pending {
 			t.Errorf("streams %+v", d.Streams)
 		}
 		w.streams.Write("events/new", "4") // after the snapshot

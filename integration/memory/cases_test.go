@@ -268,8 +268,9 @@ func onSubscription(status int, body string) func(*site) pressure {
 	}
 }
 
-// report returns the request that acknowledges all streams of a claim or a webhook request.
-func (s *site) report(wake []byte) func(int) request {
+// report returns the request that acknowledges all streams of a claim or a webhook request. The fields of later documents
+// replace those of earlier ones.
+func (s *site) report(documents ...[]byte) func(int) request {
 	var lease struct {
 		WakeID        string `json:"wake_id"`
 		Generation    int
@@ -280,8 +281,10 @@ func (s *site) report(wake []byte) func(int) request {
 			Tail string `json:"tail_offset"`
 		}
 	}
-	if err := json.Unmarshal(wake, &lease); err != nil {
-		s.t.Fatal(err)
+	for _, document := range documents {
+		if err := json.Unmarshal(document, &lease); err != nil {
+			s.t.Fatal(err)
+		}
 	}
 	if strings.HasSuffix(s.template, "/release") { // its body has at most 1 MiB
 		lease.Streams = lease.Streams[:900]
@@ -318,7 +321,9 @@ func reportOnWebhook(s *site) pressure {
 		"type": "webhook", "pattern": "*", "lease_ttl_ms": 600_000, "webhook": map[string]string{"url": padded(endpoint.URL+"/", 2048)},
 	}))
 	s.until("the webhook was called", func() bool { return len(wakes) > 0 })
-	return expect(200, s.report(<-wakes))
+	// The request has only the pending stream, but a callback may acknowledge every stream at its cursor.
+	links := strings.ReplaceAll(string(s.do(http.MethodGet, s.subscription(0), nil).Body), "acked_offset", "tail_offset")
+	return expect(200, s.report(<-wakes, []byte(links)))
 }
 
 func listSubscriptions(s *site) pressure {

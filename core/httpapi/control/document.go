@@ -53,6 +53,16 @@ func timestamp(milliseconds int64) string {
 type failureDocument struct {
 	Code    wake.Failure `json:"code"`
 	Message string       `json:"message"`
+	Reason  wake.Reason  `json:"reason,omitempty"`
+	Status  int          `json:"http_status,omitempty"`
+}
+
+// explain returns the document of one of a subscription's failures.
+func explain(failure wake.Failure, s wake.Subscription) *failureDocument {
+	if e := s.LastError; failure == wake.WebhookFailed {
+		return &failureDocument{failure, e.Message(s.Config.LeaseTTL), e.Reason, e.Status}
+	}
+	return &failureDocument{Code: failure, Message: failure.Message()}
 }
 
 type linkDocument struct {
@@ -89,7 +99,7 @@ func document(d subscription.Description, base string) subscriptionDocument {
 		doc.Backlog = &backlogDocument{w.Streams, w.Bytes, timestamp(w.Since)}
 	}
 	if failure := d.Failure(); failure != "" {
-		doc.Status, doc.Failure = "failed", &failureDocument{failure, failure.Message()}
+		doc.Status, doc.Failure = "failed", explain(failure, d.Subscription)
 	}
 	if d.Config.Type == wake.Webhook {
 		doc.Webhook = &webhookDocument{

@@ -166,3 +166,13 @@ func FuzzDecodeSubscription(f *testing.F) {
 		}
 	})
 }
+
+// The fields of a webhook need no new version, so release 0.5 reads the record.
+func TestGoldenSubscriptionWithAWebhookError(t *testing.T) {
+	s := wake.Subscription{LastError: wake.WebhookError{Reason: wake.BadStatus, Status: 413}, Page: wake.Page{From: "a", To: "b"}}
+	record, err := s.Encode()
+	if text := string(record); err != nil || !strings.HasPrefix(text, `{"v":1,`) ||
+		!strings.Contains(text, `"webhook_error":{"reason":"http_status","http_status":413},"page":{"from":"a","to":"b"}`) {
+		t.Errorf("record %s, %v", text, err)
+	}
+}

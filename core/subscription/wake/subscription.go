@@ -71,6 +71,10 @@ type Subscription struct {
 	Skipped uint64 `json:"skipped_bytes,omitempty"` // in all streams, ever
 
 	Cause Failure `json:"cause,omitempty"` // why the last wake event was not written
+
+	// LastError is not part of Cause, so that a release which cannot keep it up to date drops it.
+	LastError WebhookError `json:"webhook_error,omitzero"`
+	Page      Page         `json:"page,omitzero"` // of the current or last wake
 }
 
 // New returns an idle subscription. The configuration must be normalised.
@@ -109,6 +113,7 @@ func (s Subscription) Wake(now int64, wakeID, trigger string) Subscription {
 	s = s.rest()
 	s.Phase, s.WakeID, s.Trigger = Waking, wakeID, trigger
 	s.Generation++
+	s.Page = Page{From: s.Page.To}
 	s.Since = cmp.Or(s.Since, now)
 	return s.Attempt(now)
 }
@@ -142,6 +147,9 @@ func (s Subscription) Accepted() Subscription {
 	if s.Config.Type == Webhook {
 		s.Phase = Leased
 	}
+	if s.LastError.Reason != LeaseExpired { // only a callback or the end of the wake disproves that
+		s.LastError = WebhookError{}
+	}
 	return s
 }
 
@@ -162,6 +170,7 @@ func (s Subscription) Claim(now int64, worker, wakeID string) (Subscription, err
 
 // Renew extends the lease. It also proves that the wake was delivered.
 func (s Subscription) Renew(now int64) Subscription {
+	s.LastError = WebhookError{}
 	s = s.Accepted()
 	s.Phase, s.Deadline = Leased, now+s.LeaseTTL()
 	return s
@@ -179,7 +188,7 @@ func (s Subscription) NeedsRenewal(now int64) bool { return s.Deadline-now <= s.
 // Done ends the wake and forgets earlier failures.
 func (s Subscription) Done() Subscription {
 	s = s.rest()
-	s.Attempts, s.NextAttempt, s.Cause = 0, 0, ""
+	s.Attempts, s.NextAttempt, s.Cause, s.LastError = 0, 0, "", WebhookError{}
 	return s
 }
 
@@ -188,6 +197,9 @@ func (s Subscription) Done() Subscription {
 func (s Subscription) Expire(now int64, draw float64) Subscription {
 	if s.Phase == Waking && s.NextAttempt == 0 {
 		s = s.Failed(now, draw)
+		s.LastError = WebhookError{Reason: TimedOut}
+	} else if s.Phase == Leased && s.Config.Type == Webhook {
+		s.LastError = WebhookError{Reason: LeaseExpired}
 	}
 	return s.rest()
 }

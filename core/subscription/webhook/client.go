@@ -12,14 +12,17 @@ package webhook
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/netip"
 	"net/url"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -55,6 +58,13 @@ type Request struct {
 type Reply struct {
 	Done bool `json:"done"` // the wake is finished
 }
+
+// The steps at which a request can fail before it is sent.
+var (
+	ErrUnresolved  = errors.New("host cannot be resolved")
+	ErrUnreachable = errors.New("no address answers")
+	ErrHandshake   = errors.New("TLS handshake failed")
+)
 
 // StatusError says that the endpoint answered with something other than 2xx.
 // Redirects are among them.
@@ -99,11 +109,16 @@ func (c *Client) CheckURL(raw string) error { return c.policy.CheckURL(raw) }
 
 // Send delivers a request and waits for the answer until ctx ends. An answer
 // that is not JSON, or too long, counts as one that says nothing. Errors are a
-// *StatusError, wrap ErrRejected, or are the network's.
+// *StatusError, wrap ErrRejected, ErrUnresolved, ErrUnreachable or ErrHandshake,
+// or are those of the exchange.
 func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 	if err := c.policy.CheckURL(r.URL); err != nil {
 		return Reply{}, err
 	}
+	var handshakeFailed atomic.Bool // its errors have no common type
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) { handshakeFailed.Store(err != nil) },
+	})
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.URL, bytes.NewReader(r.Body))
 	if err != nil {
 		return Reply{}, fmt.Errorf("webhook: %w", err)
@@ -113,7 +128,10 @@ func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 	request.Header.Set("User-Agent", "ursula-webhook")
 	response, err := c.http.Do(request)
 	if err != nil {
-		return Reply{}, fmt.Errorf("webhook: %w", withoutTarget(err, request.URL))
+		if err = withoutTarget(err, request.URL); handshakeFailed.Load() {
+			err = fmt.Errorf("%w: %w", ErrHandshake, err)
+		}
+		return Reply{}, fmt.Errorf("webhook: %w", err)
 	}
 	defer response.Body.Close()
 	return read(response)
@@ -177,7 +195,7 @@ func (g guard) dial(ctx context.Context, network, target string) (net.Conn, erro
 func (g guard) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	addresses, err := g.resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, fmt.Errorf("webhook: resolve: %w", err)
+		return nil, fmt.Errorf("webhook: %w: %w", ErrUnresolved, err)
 	}
 	for i, address := range addresses {
 		// A resolver may write IPv4 in its mapped form; here that is spelling.
@@ -198,7 +216,7 @@ func (g guard) first(ctx context.Context, network, host, port string, addresses 
 			return dialer.DialContext(ctx, network, address)
 		}
 	}
-	failures := []error{fmt.Errorf("webhook: no address of %q answers", host)}
+	failures := []error{fmt.Errorf("webhook: %q: %w", host, ErrUnreachable)}
 	for _, address := range addresses {
 		conn, err := connect(ctx, net.JoinHostPort(address.String(), port))
 		if err == nil {

@@ -149,3 +149,12 @@ func TestProxiesOfTheEnvironmentAreIgnored(t *testing.T) {
 		t.Errorf("error %v, proxied %v", err, proxied.Load())
 	}
 }
+
+func TestErrorsNameTheStepThatFailed(t *testing.T) {
+	dial := func(context.Context, string) (net.Conn, error) { return nil, errors.New("no route") }
+	for target, want := range map[string]error{"https://unknown.example/": ErrUnresolved, "http://127.0.0.1/": ErrUnreachable} {
+		if _, err := NewClient(Policy{AllowLoopback: true}, &names{}, dial).Send(t.Context(), Request{URL: target}); !errors.Is(err, want) {
+			t.Errorf("%s: error %v, want %v", target, err, want)
+		}
+	}
+}

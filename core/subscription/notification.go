@@ -1,0 +1,101 @@
+package subscription
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/url"
+	"syscall"
+
+	"ursula/core/subscription/wake"
+	"ursula/core/subscription/webhook"
+)
+
+// notification is the body of a webhook request (PROTOCOL.md 7.1).
+type notification struct {
+	SubscriptionID string       `json:"subscription_id"`
+	WakeID         string       `json:"wake_id"`
+	Generation     uint64       `json:"generation"`
+	Streams        []StreamView `json:"streams"`
+	CallbackURL    string       `json:"callback_url"`
+	CallbackToken  string       `json:"callback_token"`
+}
+
+const (
+	streamsRoom = wake.MaxWebhookBody - 4<<10 // the rest is for the ids, the callback's URL and the token
+	mostShown   = streamsRoom / 128           // no stream's entry is shorter than that
+)
+
+// page stages the range of a webhook's request, and returns its streams.
+func (d *draft) page(views []wake.View) []wake.View {
+	page, shown := d.head.Page.Fill(views, streamsRoom, func(view wake.View) int {
+		text, _ := encode(present([]wake.View{view})) // compose reports an error
+		return len(text)
+	})
+	if page != d.head.Page {
+		d.head.Page, d.changed = page, true
+	}
+	return shown
+}
+
+// request sends a webhook's request.
+func (m *Manager) request(ctx context.Context, head wake.Subscription, views []wake.View) (sent, error) {
+	request, err := m.compose(ctx, head, views)
+	if err != nil {
+		return sent{}, err
+	}
+	reply, err := m.options.Sender.Send(ctx, request)
+	if err != nil {
+		return sent{failure: classify(ctx, err)}, err
+	}
+	return sent{views: views, done: reply.Done}, nil
+}
+
+func (m *Manager) compose(ctx context.Context, head wake.Subscription, views []wake.View) (webhook.Request, error) {
+	token, err := m.token(ctx, head)
+	if err != nil {
+		return webhook.Request{}, err
+	}
+	body, err := encode(notification{
+		SubscriptionID: head.LocalID(), WakeID: head.WakeID, Generation: head.Generation,
+		Streams:       present(views),
+		CallbackURL:   head.Base + "/subscriptions/" + url.PathEscape(head.LocalID()) + "/callback",
+		CallbackToken: token,
+	})
+	if err != nil {
+		return webhook.Request{}, wrap("encode notification", err)
+	}
+	signature, err := m.keysOf(head).Signature(ctx, m.options.Now(), body)
+	return webhook.Request{URL: head.Config.WebhookURL, Signature: signature, Body: body}, err
+}
+
+// encode is json.Marshal without the escapes for HTML, which could make paths six times as long.
+func encode(value any) ([]byte, error) {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	err := e.Encode(value)
+	return bytes.TrimSuffix(text.Bytes(), []byte("\n")), err
+}
+
+// classify returns what clients may know about the error of a request that was sent with ctx.
+func classify(ctx context.Context, err error) wake.WebhookError {
+	if answer, ok := errors.AsType[*webhook.StatusError](err); ok {
+		return wake.WebhookError{Reason: wake.BadStatus, Status: answer.Status}
+	}
+	reason := wake.InvalidResponse
+	switch {
+	case ctx.Err() != nil:
+		reason = wake.TimedOut
+	case errors.Is(err, webhook.ErrUnresolved), errors.Is(err, webhook.ErrRejected):
+		reason = wake.NoAddress
+	case errors.Is(err, syscall.ECONNREFUSED):
+		reason = wake.Refused
+	case errors.Is(err, webhook.ErrUnreachable):
+		reason = wake.ConnectionFailed
+	case errors.Is(err, webhook.ErrHandshake):
+		reason = wake.TLSFailed
+	}
+	return wake.WebhookError{Reason: reason}
+}

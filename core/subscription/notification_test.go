@@ -1,0 +1,226 @@
+package subscription_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"ursula/core/stream"
+	"ursula/core/subscription"
+	"ursula/core/subscription/wake"
+	"ursula/core/subscription/webhook"
+)
+
+// writeLong writes to more streams than fit into two requests. JSON doubles the length of their paths.
+func (w *world) writeLong() (paths []string) {
+	for i := range 70 {
+		paths = append(paths, fmt.Sprintf("events/%02d%s", i, strings.Repeat(`"`, 900)))
+		w.streams.Write(paths[i], "x")
+	}
+	return paths
+}
+
+func TestBusyStreamsTakeTurnsInBodiesOfLimitedSize(t *testing.T) {
+	inWorld(t, func(w *world) {
+		id := strings.Repeat(`"`, subscription.MaxID)
+		w.webhook(id, "events/*")
+		w.Close()
+		paths := w.writeLong()
+		w.start()
+		seen := make(map[string]bool)
+		for range 3 {
+			w.delivery()
+			w.restart(0)
+			d := w.delivery()
+			if len(d.Body) > wake.MaxWebhookBody {
+				t.Errorf("the body has %d bytes", len(d.Body))
+			}
+			for _, s := range d.Streams {
+				if seen[s.Path] = true; s.Acked != w.streams.Offset(s.Path, 0) {
+					t.Errorf("%.9s was acknowledged before it was shown", s.Path)
+				}
+			}
+			w.writeLong()
+			d.Answer(true, nil)
+		}
+		if len(seen) != len(paths) {
+			t.Errorf("three wakes have shown %d of %d streams", len(seen), len(paths))
+		}
+		for range 3 {
+			w.delivery().Answer(true, nil)
+		}
+		w.noDelivery()
+		if work := w.describe(id).Work; work.Streams != 0 {
+			t.Errorf("left: %+v", work)
+		}
+	})
+}
+
+func TestAWakeEndsOnlyTheReportsOfSkippedBytesThatItHasShown(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.webhook("s", "events/*")
+		w.Close()
+		paths := w.writeLong()
+		for _, path := range paths {
+			w.streams.Change(path, func(info *stream.Info) { info.First = info.Tail })
+		}
+		w.start()
+		skipped := uint64(0)
+		for range 3 {
+			d := w.delivery()
+			for _, s := range d.Streams {
+				skipped += s.Skipped
+			}
+			_, err := w.Callback(t.Context(), "s", callback(d, true))
+			w.check(err)
+			d.Answer(false, nil)
+		}
+		if w.noDelivery(); skipped != uint64(len(paths)) {
+			t.Errorf("%d of %d skipped bytes were reported", skipped, len(paths))
+		}
+	})
+}
+
+func TestARetryWithoutWorkIsNotSent(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.webhook("s", "events/*", "idle")
+		w.streams.Write("events/a", "x")
+		w.delivery().Answer(false, errEndpoint)
+		w.streams.Delete("events/a")
+		time.Sleep(2 * time.Second)
+		w.noDelivery()
+		w.wantFailure("")
+	})
+}
+
+// wantLastError checks the status, the listing and the metric of the only subscription, and the text of its message.
+func (w *world) wantLastError(want wake.WebhookError, text string) {
+	w.t.Helper()
+	w.wantFailure(wake.WebhookFailed)
+	listed, _, err := w.Select(w.t.Context(), subscription.Query{Bucket: w.describe("s").Bucket(), Limit: 1})
+	w.check(err)
+	for _, s := range []wake.Subscription{w.describe("s").Subscription, listed[0]} {
+		if message := s.LastError.Message(s.Config.LeaseTTL); s.LastError != want || !strings.Contains(message, text) {
+			w.t.Errorf("the last error is %+v: %s; want %+v: %s", s.LastError, message, want, text)
+		}
+	}
+}
+
+func TestTheLastErrorLastsUntilTheNextOutcome(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.webhook("s", "events/*")
+		w.streams.Write("events/a", "x")
+		w.delivery().Answer(false, &webhook.StatusError{Status: 413})
+		tooLarge := wake.WebhookError{Reason: wake.BadStatus, Status: 413}
+		w.wantLastError(tooLarge, "413; let it accept bodies of 64 KiB")
+		time.Sleep(2 * time.Second)
+		w.delivery()
+		w.wantLastError(tooLarge, "413")
+		w.restart(0)
+		w.wantLastError(tooLarge, "413")
+		w.delivery().Answer(false, webhook.ErrUnreachable)
+		w.wantLastError(wake.WebhookError{Reason: wake.ConnectionFailed}, "could not connect")
+
+		w.streams.Fail(func(string, string) error { return errors.New("no leader") })
+		time.Sleep(2500 * time.Millisecond)
+		w.streams.Fail(nil)
+		w.wantLastError(wake.WebhookError{Reason: wake.NotSent}, "server's health")
+		time.Sleep(5 * time.Second)
+		w.delivery().Answer(false, nil)
+		w.wantFailure("")
+	})
+}
+
+func TestAnUnknownHostLooksLikeAPrivateOne(t *testing.T) {
+	for _, err := range []error{webhook.ErrUnresolved, webhook.ErrRejected} {
+		inWorld(t, func(w *world) {
+			w.webhook("s", "events/*")
+			w.streams.Write("events/a", "x")
+			w.delivery().Answer(false, err)
+			w.wantLastError(wake.WebhookError{Reason: wake.NoAddress}, "DNS")
+		})
+	}
+}
+
+func TestAReceiverHasItsLeaseToAnswerAndAtMost30Seconds(t *testing.T) {
+	for lease, c := range map[int64]struct {
+		limit time.Duration
+		text  string
+	}{
+		2000:    {2 * time.Second, "within the lease of 2s, and was cut off; answer at once"},
+		30_000:  {30 * time.Second, "within 30s, and was cut off; answer at once"},
+		600_000: {30 * time.Second, "within 30s, and was cut off; answer at once"},
+	} {
+		inWorld(t, func(w *world) {
+			w.create("s", wake.Config{Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: lease})
+			w.streams.Write("events/a", "x")
+			late := w.delivery()
+			time.Sleep(c.limit - time.Millisecond)
+			w.wantFailure("")
+			time.Sleep(time.Millisecond)
+			w.wantLastError(wake.WebhookError{Reason: wake.TimedOut}, c.text)
+			late.Answer(true, nil)
+			time.Sleep(wake.DeliveryTimeout / 20)
+			w.wantLinks("s", "events/a glob 0")
+			w.delivery().Answer(true, nil)
+			w.wantFailure("")
+			w.wantLinks("s", "events/a glob 1")
+		})
+	}
+}
+
+func TestAnExpiredLeaseShowsUntilTheReceiverReports(t *testing.T) {
+	for name, recover := range map[string]func(*world, subscription.Report){
+		"callback": func(w *world, r subscription.Report) {
+			_, err := w.Callback(w.t.Context(), "s", r)
+			w.check(err)
+		},
+		"done": func(w *world, _ subscription.Report) {
+			time.Sleep(10 * time.Second)
+			w.delivery().Answer(true, nil)
+		},
+		"nothing is left": func(w *world, r subscription.Report) {
+			r.Acks = []subscription.Ack{w.ack("events/a", 1)}
+			_, err := w.Callback(w.t.Context(), "s", r)
+			w.check(err)
+			time.Sleep(10 * time.Second)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.webhook("s", "events/*")
+				w.streams.Write("events/a", "x")
+				w.delivery().Answer(false, nil)
+				w.wantFailure("")
+				time.Sleep(10 * time.Second)
+				d := w.delivery()
+				d.Answer(false, nil)
+				w.wantLastError(wake.WebhookError{Reason: wake.LeaseExpired}, "lease of 10s expired")
+				recover(w, callback(d, false))
+				w.wantFailure("")
+			})
+		})
+	}
+}
+
+func TestALateRequestHasAtLeastHalfOfTheLease(t *testing.T) {
+	for reading, want := range map[time.Duration]int64{4 * time.Second: 6000, 6 * time.Second: 10_000} {
+		inWorld(t, func(w *world) {
+			w.webhook("s", "", "a")
+			w.streams.Fail(func(string, string) error {
+				time.Sleep(reading)
+				return nil
+			})
+			w.streams.Write("a", "x")
+			d := w.endpoint.Next()
+			w.streams.Fail(nil)
+			sent := time.Now().UnixMilli()
+			if left := w.describe("s").Deadline - sent; left != want {
+				t.Errorf("after %v, the request has %d ms", reading, left)
+			}
+			d.Answer(true, nil)
+		})
+	}
+}
