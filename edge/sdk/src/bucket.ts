@@ -9,7 +9,7 @@ import { bodyIs, statusIs } from "./proofs.js";
 import { type Appended, type AppendOptions, type Attrs, Stream } from "./stream.js";
 import { BucketUrls, builtIn, escapeName, withQuery } from "./urls.js";
 import { type WebhookNotification, WebhookVerifier } from "./webhook.js";
-import type { Work, WorkOptions } from "./worker/options.js";
+import type { Work, Working, WorkOptions } from "./worker/options.js";
 import { Worker } from "./worker/worker.js";
 
 export interface ListedStream {
@@ -208,8 +208,14 @@ export class Bucket {
    * and in each stream's order. A batch is acknowledged when the handler returns, and retried later if it throws. The call resolves
    * once the signal has aborted and the handlers have returned. It rejects if the server refuses the subscription, or that is deleted.
    */
-  async work<T = unknown>(id: string, options: WorkOptions, handler: (work: Work<T>) => unknown): Promise<void> {
-    await new Worker(this.#client, this.#urls.root, id, options, handler).run();
+  work<T = unknown>(id: string, options: WorkOptions, handler: (work: Work<T>) => unknown): Working {
+    let onReady = (): void => undefined;
+    const subscribed = new Promise<void>((resolve) => { onReady = resolve; });
+    const run = async (): Promise<void> => new Worker(this.#client, this.#urls.root, id, options, handler).run(onReady);
+    const running = run();
+    const ready = Promise.race([subscribed, running.then(() => { throw new Error("the worker has stopped before its subscription existed"); })]);
+    ready.catch(() => undefined); // the returned promise reports a failure, also to callers that do not wait for this one
+    return Object.assign(running.then(), { ready });
   }
 
   /**

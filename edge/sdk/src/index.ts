@@ -14,4 +14,4 @@ export { Stream } from "./stream.js";
 export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot } from "./stream.js";
 export type { SubscribedStream } from "./subscription.js";
 export type { WebhookNotification } from "./webhook.js";
-export type { Work, WorkOptions } from "./worker/options.js";
+export type { Work, Working, WorkOptions } from "./worker/options.js";

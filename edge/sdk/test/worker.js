@@ -125,15 +125,16 @@ test("a handler keeps its lease by renewals, and is aborted when they fail or ar
   const id = await subscribe(2000);
   await create(`${id}/a`, json, "1");
   const reasons = [];
-  let renewals = 0;
+  let [renewals, calls] = [0, 0];
   const worker = start(t, id, {
     leaseMs: 2000,
     async handler({ signal }) {
+      calls++;
       if (reasons.length < 2) await aborted(signal), reasons.push(signal.reason.code === "fenced" ? "fenced" : signal.reason.name);
     },
     async fetch(url, init) {
       if (String(url).endsWith("/ack") && reasons.length === 0 && ++renewals > 4) throw new TypeError("the network is down");
-      if (String(url).endsWith("/ack") && reasons.length === 1) await fetch(String(url).replace(/ack$/, "release"), init);
+      if (String(url).endsWith("/ack") && reasons.length === 1 && calls === 2) await fetch(String(url).replace(/ack$/, "release"), init);
       return fetch(url, init);
     },
   });
@@ -232,17 +233,18 @@ test("streams that are deleted or unlinked during a claim cost no other its ack"
   await create(`${id}-named`, json);
   await call("POST", `__ds/subscriptions/${id}/streams`, { streams: [`${id}-named`] });
   await append(bucket.stream(`${id}-named`), 1);
+  let cancelled; // a renewal may learn of the removal before the handler returns
   const worker = start(t, id, {
     concurrency: 1,
-    async handler({ name }) {
+    async handler({ name, signal }) {
       if (name === names[0]) await call("DELETE", names[0]), await call("DELETE", names[1]);
-      if (name === `${id}-named`) await call("DELETE", `__ds/subscriptions/${id}/streams/${name}`);
+      if (name === `${id}-named`) await call("DELETE", `__ds/subscriptions/${id}/streams/${name}`), (cancelled = signal.aborted);
     },
   });
   for (const name of names.slice(2)) await acknowledged(id, name);
   await worker.stop();
   assert.deepEqual(names.map((name) => worker.messages(name).length), [1, 0, 1, 1, 1, 1]);
-  assert.deepEqual(worker.errors.map(({ error, name }) => [error.code, name]), [["invalid-offset", `${id}-named`]]);
+  assert.deepEqual(worker.errors.map(({ error, name }) => [error.code, name]), cancelled ? [] : [["invalid-offset", `${id}-named`]]);
 });
 
 test("two workers handle 2,000 streams once each, a bounded number at a time", async (t) => {

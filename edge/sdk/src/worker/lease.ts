@@ -5,125 +5,208 @@ import { json } from "../media.js";
 import { bodyHas } from "../proofs.js";
 import type { Wake } from "../subscription.js";
 import { Condition, timeoutError } from "../wait.js";
+import { type Attempts, type AttemptsJson, toJson } from "./attempts.js";
+import type { Failure } from "./subscribe.js";
+
+export type ClaimedStream = Wake["streams"][number] & { attempt?: AttemptsJson };
 
 export interface Claim extends Wake {
+  streams: ClaimedStream[];
   token: string;
   lease_ttl_ms: number;
+  extensions?: string[];
 }
 
-/** How long acks are collected for one request, which is a synced write on the server. */
-const ackEveryMs = 250;
+/** The response to an ack. */
+export interface Reply {
+  stale?: string[];
+  streams?: ClaimedStream[];
+  token?: string;
+  failure?: Failure;
+}
+
+/** Says that the work of a stream is done, `from` one offset to another. */
+export interface Ack {
+  stream: string;
+  from: string;
+  offset: string;
+  closed?: boolean;
+}
+
+/** The attempts at an offset. `onStale` is called if the server's cursor is no longer there. */
+export interface Note {
+  stream: string;
+  offset: string;
+  attempts: Attempts;
+  onStale?: () => void;
+}
+
+/** The user of a lease. */
+export interface Holder {
+  /** Returns how long after a list of the pending streams it wants the next. */
+  listEveryMs(): number;
+  onList(reply: Reply): void;
+  /** Gets the loss of the lease, and each refused ack with its stream. */
+  onError(error: unknown, name?: string): void;
+}
+
+/** How often a lease with the worker extension asks for news, such as the deletion of a running stream. */
+export const pollMs = 400;
+
+/** How long an ack waits for the request that starts the next call. Each request is a synced write on the server. */
+const lingerMs = 20;
 
 /** How long a worker that stops waits for the server. If there is no answer, the lease expires. */
 export const releaseMs = 3000;
 
-/** Keeps the lease of one claim: renews it, sends acks, and aborts its signals when it may have ended. */
+/** Keeps the lease of one claim. It has one request in flight, which renews the lease and carries all acks and notes so far. */
 export class Lease {
-  readonly #connection: Connection;
-  readonly #acks = new Map<string, string>();
+  /** Those that the server has not confirmed. */
+  readonly acks = new Map<string, Ack>();
   readonly #lost = new AbortController();
-  readonly #holders: AbortController[] = [];
-  readonly #tick = new Condition();
+  /** Aborts when the lease may have ended. */
+  readonly lost = this.#lost.signal;
+  /** Whether the server has the worker extension. Without it, only a claim shows new work, and notes are not sent. */
+  extended: boolean;
+  #connection: Connection;
+  readonly #notes = new Map<string, Note>();
+  readonly #running = new Map<string, Note>();
+  readonly #staged = new Condition();
+  readonly #answered = new Condition();
   readonly #keeping: Promise<void>;
+  readonly #requests = { sent: 0, answered: 0 };
+  readonly #at = { renewed: 0, answered: now(), polled: now(), listed: now(), due: Infinity };
   #ending = false;
-  #renewedAt = 0;
   #expiry: Timer | undefined;
-  #cancelRelease: (() => void) | undefined;
 
-  /** `sentAt` is when the claim was sent. `onError` gets the loss of the lease, and each refused ack with its stream. */
-  constructor(
-    connection: Connection,
-    private readonly ackUrl: string,
-    private readonly claim: Claim,
-    sentAt: number,
-    private readonly stop: AbortSignal,
-    private readonly onError: (error: unknown, name?: string) => void,
-  ) {
+  /** `sentAt` is when the claim was sent. */
+  constructor(connection: Connection, private readonly ackUrl: string, private readonly claim: Claim, sentAt: number, private readonly holder: Holder) {
     // A request that hangs must leave time for another.
     this.#connection = connection.as(claim.token, Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000)));
+    this.extended = claim.extensions?.includes("worker-v1") ?? false;
     this.#renewed(sentAt);
-    stop.addEventListener("abort", this.#stopped);
     this.#keeping = this.#keep().catch((error: unknown) => { this.#lose(error); });
   }
 
   /** Reports whether work may go on. It reads the clock, because timers are late after a blocked or suspended process. */
   held(): boolean {
-    if (now() >= this.#renewedAt + this.claim.lease_ttl_ms) this.#expire();
-    return !this.#lost.signal.aborted && !this.stop.aborted;
+    if (now() >= this.#at.renewed + this.claim.lease_ttl_ms) this.#lose(timeoutError("the lease"));
+    return !this.lost.aborted;
   }
 
-  /** Returns a signal that aborts when `held` turns false. Node warns if concurrent requests share one. */
-  signal(): AbortSignal {
-    const holder = new AbortController();
-    this.#holders.push(holder);
-    return holder.signal;
+  /** Reports whether the process was blocked since the last response, so that a call should wait for a renewal. */
+  aged(): boolean {
+    return now() - this.#at.answered > this.claim.lease_ttl_ms / 3;
   }
 
-  ack(name: string, offset: string): void {
-    this.#acks.set(name, offset);
+  ack(ack: Ack): void {
+    this.#notes.delete(ack.stream);
+    this.#running.delete(ack.stream);
+    this.acks.set(ack.stream, ack);
+    this.#sendWithin(lingerMs);
   }
 
-  /** Sends the remaining acks, and gives up the lease. */
-  async end(): Promise<void> {
+  note(note: Note): void {
+    if (!this.extended) return;
+    this.#notes.set(note.stream, note);
+    if (note.attempts.running) this.#running.set(note.stream, note);
+    else this.#running.delete(note.stream);
+    this.#sendWithin(lingerMs);
+  }
+
+  /** Returns when the server has all acks and notes so far, or the lease is lost. */
+  async flush(): Promise<void> {
+    const request = this.#requests.sent + 1;
+    this.#sendWithin(0);
+    while (this.#requests.answered < request && !this.lost.aborted) await this.#answered.wait();
+  }
+
+  /** Sends the remaining acks and notes, and gives up the lease. Once `stop` has aborted, it waits for `releaseMs` at most. */
+  async end(stop: AbortSignal): Promise<void> {
+    let cancel: (() => void) | undefined;
+    const hurry = (): void => { cancel = watchdog(releaseMs, () => { this.#lose(timeoutError("the release of the lease")); }); };
+    if (stop.aborted) hurry();
+    stop.addEventListener("abort", hurry);
     this.#ending = true;
-    this.#tick.notify();
-    if (this.stop.aborted) this.#stopped();
+    this.#sendWithin(0);
     await this.#keeping;
-    this.stop.removeEventListener("abort", this.#stopped);
+    stop.removeEventListener("abort", hurry);
+    cancel?.();
     this.#expiry?.cancel();
-    this.#cancelRelease?.();
   }
 
-  /** Renewals go on until `end`, so that no other worker begins while handlers are still running. */
-  readonly #stopped = (): void => {
-    for (const holder of this.#holders) holder.abort(this.stop.reason);
-    if (this.#ending) this.#cancelRelease ??= watchdog(releaseMs, () => { this.#lose(timeoutError("the release of the lease")); });
-  };
+  #sendWithin(ms: number): void {
+    this.#at.due = Math.min(this.#at.due, now() + ms);
+    this.#staged.notify();
+  }
 
   async #keep(): Promise<void> {
-    for (let done = false; !done && !this.#lost.signal.aborted; ) {
-      if (!this.#ending) await this.#tick.wait(this.#lost.signal, ackEveryMs);
+    const at = this.#at;
+    for (let done = false; !done && !this.lost.aborted; ) {
+      const [time, pollAt] = [now(), this.extended ? at.polled + pollMs : Infinity];
+      const pause = Math.min(at.due, pollAt, at.renewed + this.claim.lease_ttl_ms / 3) - time;
+      if (pause > 0) {
+        await this.#staged.wait(this.lost, pause);
+        continue;
+      }
       done = this.#ending;
-      const acks = Array.from(this.#acks, ([stream, offset]) => ({ stream, offset }));
-      this.#acks.clear();
-      if (done || acks.length > 0 || now() - this.#renewedAt >= this.claim.lease_ttl_ms / 3) await this.#send(acks, done);
+      const polls = time >= pollAt && !done;
+      const list = polls && time >= at.listed + this.holder.listEveryMs();
+      const [acks, notes] = [[...this.acks.values()], [...new Map([...(polls ? this.#running : []), ...this.#notes]).values()]];
+      this.#notes.clear();
+      at.due = Infinity;
+      if (polls) at.polled = time;
+      if (list) at.listed = time;
+      this.#requests.sent++;
+      const reply = await this.#send(acks, notes, { done, list });
+      for (const ack of acks) if (this.acks.get(ack.stream) === ack) this.acks.delete(ack.stream);
+      const stale = new Set(reply.stale);
+      for (const note of notes) if (stale.has(note.stream)) note.onStale?.();
+      if (reply.token) this.#connection = this.#connection.as(reply.token, this.#connection.timeoutMs); // a token may expire before a busy lease ends
+      if (list) this.extended = reply.streams !== undefined; // a proxy of an earlier release may drop the request's fields
+      if (list) this.holder.onList(reply);
+      this.#requests.answered++;
+      at.answered = now();
+      this.#answered.notify();
     }
   }
 
-  async #send(acks: { stream: string; offset: string }[], done: boolean): Promise<void> {
-    const { signal } = this.#lost;
-    const body = JSON.stringify({ wake_id: this.claim.wake_id, generation: this.claim.generation, acks, done });
+  async #send(acks: Ack[], notes: Note[], { done = false, list = false }): Promise<Reply> {
+    const { wake_id, generation } = this.claim;
     try {
-      await this.#connection.retry(signal, async () => {
+      return await this.#connection.retry(this.lost, async () => {
         const sentAt = now();
-        await this.#connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal, proof: bodyHas("ok") });
+        const body = JSON.stringify({
+          wake_id, generation, done, list: list || undefined,
+          acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
+          attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
+        });
+        const response = await this.#connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") });
         this.#renewed(sentAt);
+        return (await response.json()) as Reply;
       });
     } catch (error) {
-      if (done && hasCode(error, "fenced")) return; // also the answer to a repeat after a lost response
+      if (done && hasCode(error, "fenced")) return {}; // also the answer to a repeat after a lost response
       if (!hasCode(error, "invalid-offset") || acks.length === 0) throw error;
       // One invalid ack, such as that of a stream which has left the subscription, fails them all.
       const half = acks.length >> 1;
-      if (half > 0) await this.#send(acks.slice(0, half), false);
-      else this.onError(error, acks.pop()?.stream);
-      await this.#send(acks.slice(half), done);
+      if (half > 0) await this.#send(acks.slice(0, half), [], {});
+      else this.holder.onError(error, acks[0]?.stream);
+      return this.#send(acks.slice(half || 1), notes, { done, list });
     }
   }
 
   /** The server starts the lease after the request was sent, so it ends here first. */
   #renewed(sentAt: number): void {
-    this.#renewedAt = sentAt;
+    this.#at.renewed = sentAt;
     this.#expiry?.cancel();
-    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => { this.#expire(); });
-  }
-
-  #expire(): void {
-    this.#lose(timeoutError("the lease"));
+    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => { this.#lose(timeoutError("the lease")); });
   }
 
   #lose(reason: unknown): void {
-    if (this.#lost.signal.aborted) return;
-    for (const controller of [this.#lost, ...this.#holders]) controller.abort(reason);
-    this.onError(reason);
+    if (this.lost.aborted) return;
+    this.#lost.abort(reason);
+    this.#answered.notify();
+    this.holder.onError(reason);
   }
 }

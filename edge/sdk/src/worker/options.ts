@@ -1,17 +1,22 @@
 import type { Cancel } from "../connection.js";
 import type { Batch } from "../live.js";
 
-/** The next batch of a stream: at most 64 KiB, or one larger message. */
+/** The next batch of a stream: at most 64 KiB, or one larger message or line. */
 export interface Work<T = unknown> extends Batch<T> {
   /** The stream's name. */
   name: string;
   /** How many bytes before this batch were trimmed before they were acknowledged. If there are any, the batch may be empty. */
   skippedBytes: number;
-  /** Aborts when the worker stops or may have lost its lease. The batch is then handled again, even if the handler returns. */
+  /** 1 for the first call at this position of the stream. It also counts the calls of other workers, and those that a stop or a crash has ended. */
+  attempt: number;
+  /**
+   * Aborts when the worker stops (after `graceMs`), may have lost its lease, or the stream is deleted. The batch is then not acknowledged,
+   * even if the handler returns.
+   */
   signal: AbortSignal;
 }
 
-/** The first four options are the subscription's configuration. All its workers must have the same. */
+/** The first three options are the subscription's configuration. All its workers must have the same. */
 export interface WorkOptions extends Cancel {
   /** Selects streams, also future ones. `*` is one segment of a name, and `**` any number. */
   pattern?: string;
@@ -19,12 +24,34 @@ export interface WorkOptions extends Cancel {
   streams?: readonly string[];
   /** The default is `wakes-ID`, which the worker trims. Subscriptions can share one that you name, and trim. */
   wakeStream?: string;
+  /** Where a new subscription starts in the streams that exist. The default is `tail`, with a warning on the console if that skips data. */
+  start?: "beginning" | "tail";
+  /** With `false`, each call has one message or line, which is acknowledged before the next. */
+  batch?: boolean;
+  /** With `true`, each stream that is closed ends with a call that has `closed`, and perhaps no data. */
+  reportClose?: boolean;
+  /** How long running handlers may go on after `signal` has aborted. New work waits meanwhile. The default is 0. */
+  graceMs?: number;
   /** How long the work of a dead worker waits, from 1 s to 10 min. The default is 30 s. */
   leaseMs?: number;
   /** How many streams are handled at once. The default is 8. */
   concurrency?: number;
   /** The subscription's `holder` while this worker has the lease. The default is random. */
   worker?: string;
-  /** Gets each failure after which the worker goes on, with the stream's name if it concerns one. The default logs it. Throw to stop the worker. */
+  /** Gets each failure, with the stream's name if it concerns one. The default logs those after which the worker goes on. Throw to stop the worker. */
   onError?: (error: unknown, name?: string) => unknown;
+}
+
+/** A running worker. It resolves after the worker has stopped. */
+export interface Working extends Promise<void> {
+  /** Resolves once the subscription exists, so that later appends are handled. It rejects if the worker ends before that. */
+  ready: Promise<void>;
+}
+
+/** Throws if an option is invalid that the server does not check. */
+export function checkOptions({ concurrency = 1, graceMs = 0, start = "tail", batch = true, reportClose = true }: WorkOptions): void {
+  if (!Number.isSafeInteger(concurrency) || concurrency < 1) throw new TypeError("the concurrency is a positive integer");
+  if (typeof graceMs !== "number" || !(graceMs >= 0)) throw new TypeError("graceMs is a number that is not negative");
+  if (!["beginning", "tail"].includes(start)) throw new TypeError('start is "beginning" or "tail"');
+  if (typeof batch !== "boolean" || typeof reportClose !== "boolean") throw new TypeError("batch and reportClose are booleans");
 }

@@ -31,3 +31,18 @@ export async function followWakes(connection: Connection, url: string, id: strin
     if (!hasCode(error, "stream-not-found")) throw error;
   }
 }
+
+/** Reports whether a message is a wake event, of any subscription. */
+export function isWakeEvent(message: unknown): boolean {
+  return (message as { type?: unknown } | null)?.type === "wake" && Object.keys(message as object).sort().join() === "generation,stream,subscription_id,ts,type";
+}
+
+/** After how many claims a worker trims its wake stream, which counts toward the bucket's quota. */
+export const trimEvery = 16;
+
+/** Deletes the events of a wake stream. Call it during a lease, when no wake is unclaimed. */
+export async function trimWakes(stream: Stream, signal: AbortSignal): Promise<void> {
+  const { offset } = await stream.head({ signal });
+  await stream.publishSnapshot(offset, "", { signal });
+  await stream.trim(offset, { signal });
+}

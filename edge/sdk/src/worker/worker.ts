@@ -1,18 +1,17 @@
 import type { Client } from "../client.js";
 import { now } from "../clock.js";
 import { type Connection, pauseAfter } from "../connection.js";
-import { hasCode, hasStatus, isAnswer, isErrorPage, isTemporary } from "../errors.js";
+import { hasCode, hasStatus, isAnswer, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
 import { json } from "../media.js";
 import { bodyHas } from "../proofs.js";
 import { Stream } from "../stream.js";
-import { streamsOf, type SubscribedStream } from "../subscription.js";
 import { escapeName } from "../urls.js";
 import { Condition, Scope, sleep } from "../wait.js";
-import { type Claim, Lease, releaseMs } from "./lease.js";
-import type { Work, WorkOptions } from "./options.js";
-import { readPending } from "./pending.js";
-import { Retries } from "./retries.js";
-import { ensureWakeStream, followWakes } from "./wakes.js";
+import { Lanes } from "./lanes.js";
+import { type Claim, releaseMs } from "./lease.js";
+import { checkOptions, type Work, type WorkOptions } from "./options.js";
+import { type Failure, readSubscription, subscribe } from "./subscribe.js";
+import { ensureWakeStream, followWakes, trimEvery, trimWakes } from "./wakes.js";
 
 /** The longest time between two claims. A wake may be lost, or the wake stream may have no room for it. */
 const pollMs = 30_000;
@@ -20,47 +19,55 @@ const pollMs = 30_000;
 /** The longest pause after a claim in which no stream succeeded. */
 const stalledMs = 1000;
 
-/** After how many claims the worker trims its wake stream, which counts toward the bucket's quota. */
-const trimEvery = 16;
+/** The protocol's default. */
+const defaultLeaseMs = 30_000;
 
 const isPermanent = (error: unknown): boolean => isAnswer(error) && !isTemporary(error) && !isErrorPage(error) && error.code !== "bucket-full";
 
-/** Claims a pull-wake subscription whenever it may have work, and runs a handler on its streams. */
+/** Claims a pull-wake subscription whenever it may have work, and hands the claim to its lanes. */
 export class Worker<T> {
   readonly #connection: Connection;
   readonly #url: string;
   readonly #wakeStream: Stream;
-  readonly #options: WorkOptions & Required<Pick<WorkOptions, "wakeStream" | "concurrency" | "worker">>;
+  readonly #options: WorkOptions & Required<Pick<WorkOptions, "wakeStream" | "concurrency" | "worker" | "leaseMs">>;
   readonly #scope: Scope;
-  readonly #retries = new Retries();
+  readonly #lanes: Lanes<T>;
   readonly #wakes = new Condition();
   #wakeCount = 0;
   /** How many more claims until the wake stream is trimmed. One that the application has named may have other readers, and never is. */
   #untilTrim: number;
-  #trimRefused = false;
+  readonly #reported = new Set<string>();
+  /** The code of the subscription's failure. */
+  #status: string | undefined;
   #failure: { error: unknown } | undefined;
 
   /** `root` is the URL of the bucket's root. */
-  constructor(client: Client, private readonly root: string, private readonly id: string, options: WorkOptions, private readonly handler: (work: Work<T>) => unknown) {
-    const { wakeStream = `wakes-${id}`, concurrency = 8, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
-    if (!Number.isSafeInteger(concurrency) || concurrency < 1) throw new TypeError("the concurrency is a positive integer");
+  constructor(client: Client, root: string, private readonly id: string, options: WorkOptions, handler: (work: Work<T>) => unknown) {
+    const { wakeStream = `wakes-${id}`, concurrency = 8, leaseMs = defaultLeaseMs, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
+    checkOptions(options);
     if (typeof handler !== "function") throw new TypeError("the handler is a function");
     if (!/^(?!\.\.?$)[^/]+$/.test(id)) throw new TypeError(`no subscription can have the id ${JSON.stringify(id)}`);
     this.#connection = client.connection;
     this.#url = `${root}/__ds/subscriptions/${encodeURIComponent(id)}`;
     this.#wakeStream = new Stream(`${root}/${escapeName(wakeStream)}`, client).withoutRetries();
-    this.#options = { ...options, wakeStream, concurrency, worker };
+    this.#options = { ...options, wakeStream, concurrency, leaseMs, worker };
     this.#scope = new Scope(options.signal);
     this.#untilTrim = options.wakeStream === undefined ? 1 : Infinity;
+    this.#lanes = new Lanes({
+      connection: this.#connection, root, url: this.#url, options: this.#options, handler, stop: this.#scope.signal, report: this.#report, onStatus: this.#onStatus,
+    });
   }
 
-  async run(): Promise<void> {
+  /** Calls `ready` once the subscription exists. */
+  async run(ready: () => void): Promise<void> {
     try {
       await this.#persist(() => this.#subscribe());
-      await Promise.all([this.#listen().catch(this.#fail), this.#serve().catch(this.#fail)]);
+      ready();
+      await Promise.all([this.#listen().catch(this.#end), this.#serve().catch(this.#end)]);
     } catch (error) {
-      this.#fail(error);
+      this.#end(error);
     }
+    await this.#lanes.drained();
     if (this.#failure) throw this.#failure.error;
   }
 
@@ -70,9 +77,21 @@ export class Worker<T> {
     this.#scope.abort(error);
   };
 
-  #report(error: unknown, name?: string): void {
+  /** Stops the worker, and tells the application's `onError` why. */
+  readonly #end = (error: unknown): void => {
+    const stopping = this.#scope.signal.aborted;
+    this.#fail(error);
+    if (!stopping && this.#options.onError) this.#report(error);
+  };
+
+  readonly #report = (error: unknown, name?: string): void => {
     const { onError = () => { console.error(`subscription ${this.id}${name === undefined ? "" : `, stream ${name}`}:`, error); } } = this.#options;
     new Promise((resolve) => { resolve(onError(error, name)); }).catch(this.#fail);
+  };
+
+  #reportOnce(kind: string, error: unknown, name?: string): void {
+    if (!this.#reported.has(kind)) this.#report(error, name);
+    this.#reported.add(kind);
   }
 
   /** Repeats an attempt until it succeeds or is refused for good. Unlike `Connection.retry` it reports failures, and outlasts a proxy's error pages. */
@@ -90,10 +109,13 @@ export class Worker<T> {
   }
 
   async #subscribe(): Promise<void> {
-    const [{ pattern, streams, wakeStream, leaseMs }, { signal }] = [this.#options, this.#scope];
+    const [{ start }, { signal }] = [this.#options, this.#scope];
     await ensureWakeStream(this.#wakeStream, signal);
-    const body = JSON.stringify({ type: "pull-wake", pattern, streams, wake_stream: wakeStream, lease_ttl_ms: leaseMs });
-    await this.#connection.once(this.#url, { method: "PUT", headers: { "Content-Type": json }, body, signal, proof: bodyHas("subscription_id") });
+    const skipped = await subscribe(this.#connection, this.#url, this.#options, signal);
+    if (skipped.length === 0 || start === "tail") return;
+    const news = `the new subscription ${this.id} skips the existing data of its streams, such as ${JSON.stringify(skipped[0])}`;
+    if (start) this.#report(new Error(`${news}: the server is of release 0.5 or earlier, and ignores the option start`));
+    else console.warn(`${news}. To choose, set the option start to "beginning" or "tail".`);
   }
 
   async #listen(): Promise<void> {
@@ -109,15 +131,18 @@ export class Worker<T> {
   async #serve(): Promise<void> {
     const { signal } = this.#scope;
     for (let stalls = 0; !signal.aborted; ) {
+      await this.#lanes.free();
       const seen = this.#wakeCount;
       const claimed = await this.#persist(() => this.#claim());
-      if (!claimed) {
-        if (seen === this.#wakeCount) await this.#wakes.wait(signal, Math.min(this.#options.leaseMs ?? pollMs, pollMs));
-      } else if (await this.#handleClaim(...claimed)) {
-        stalls = 0;
-      } else {
-        // While failed work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the worker polls.
-        await sleep(Math.min(100 * 2 ** stalls++, stalledMs), signal);
+      if (claimed) {
+        const [succeeded] = await Promise.all([this.#lanes.serve(...claimed), this.#trimWakes()]);
+        // While work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the worker polls.
+        if (succeeded) stalls = 0;
+        else await sleep(Math.min(100 * 2 ** stalls++, stalledMs), signal);
+      } else if (seen === this.#wakeCount) {
+        await this.#wakes.wait(signal, Math.min(this.#options.leaseMs, pollMs));
+        // The subscription may be unable to wake. The claim finds out whether it is gone, or the server is.
+        if (seen === this.#wakeCount) await readSubscription(this.#connection, this.#url, signal).then(({ failure }) => { this.#onStatus(failure); }, () => undefined);
       }
     }
   }
@@ -125,12 +150,17 @@ export class Worker<T> {
   /** Returns a claim and the time of its request, unless there is no work or another worker has it. A stop waits briefly for the answer, to release the lease. */
   async #claim(): Promise<[Claim, number] | undefined> {
     this.#scope.signal.throwIfAborted();
-    const [sentAt, body, request] = [now(), JSON.stringify({ worker: this.#options.worker }), new Scope()];
+    const { worker, leaseMs, reportClose } = this.#options;
+    const [sentAt, body, request] = [now(), JSON.stringify({ worker, lease_ttl_ms: leaseMs, report_closes: reportClose }), new Scope()];
     const giveUp = (): void => { void sleep(releaseMs, request.signal).then(() => { request.abort(); }); };
     this.#scope.signal.addEventListener("abort", giveUp);
     try {
       const response = await this.#connection.once(`${this.#url}/claim`, { method: "POST", headers: { "Content-Type": json }, body, signal: request.signal, proof: bodyHas("wake_id") });
-      return [(await response.json()) as Claim, sentAt];
+      const claim = (await response.json()) as Claim;
+      if (!claim.extensions && (reportClose === true || claim.lease_ttl_ms !== leaseMs)) {
+        this.#reportOnce("extension", new Error("reportClose and a changed leaseMs have no effect while a server is of release 0.5 or earlier"));
+      }
+      return [claim, sentAt];
     } catch (error) {
       if (hasCode(error, "no-pending-work", "already-claimed")) return undefined;
       throw error;
@@ -140,62 +170,20 @@ export class Worker<T> {
     }
   }
 
-  /** Reports whether a stream has succeeded. It waits for aborted handlers too, so that one stream never has two. */
-  async #handleClaim(claim: Claim, sentAt: number): Promise<boolean> {
-    const succeeded = new Set<string>();
-    const lease = new Lease(this.#connection, `${this.#url}/ack`, claim, sentAt, this.#scope.signal, (error, name) => {
-      if (name !== undefined) {
-        this.#retries.fail(name);
-        succeeded.delete(name);
-      }
-      this.#report(error, name);
-    });
-    const pending = streamsOf(claim).filter((stream) => stream.pending);
-    const queue = this.#retries.select(pending);
-    const lane = async (signal: AbortSignal): Promise<void> => {
-      for (let next; lease.held() && !(next = queue.next()).done; ) if (await this.#handleStream(next.value, lease, signal)) succeeded.add(next.value.name);
-    };
-    await Promise.all([this.#trimWakes(lease.signal()), ...Array.from({ length: Math.min(this.#options.concurrency, pending.length) }, () => lane(lease.signal()))]);
-    await lease.end();
-    for (const name of succeeded) this.#retries.forget(name);
-    return succeeded.size > 0;
-  }
-
-  /** Call it during a lease, when no wake is unclaimed. A refusal is reported once, and other failures wait for the next time. */
-  async #trimWakes(signal: AbortSignal): Promise<void> {
+  /** A refusal is reported once, and other failures wait for the next time. */
+  async #trimWakes(): Promise<void> {
     if (--this.#untilTrim > 0) return;
     this.#untilTrim = trimEvery;
     try {
-      const { offset } = await this.#wakeStream.head({ signal });
-      await this.#wakeStream.publishSnapshot(offset, "", { signal });
-      await this.#wakeStream.trim(offset, { signal });
+      await trimWakes(this.#wakeStream, this.#scope.signal);
     } catch (error) {
-      if (!hasStatus(error, 403) || this.#trimRefused) return;
-      this.#trimRefused = true;
-      this.#report(error, this.#options.wakeStream);
+      if (hasStatus(error, 403)) this.#reportOnce("trim", error, this.#options.wakeStream);
     }
   }
 
-  /** Reports whether the stream had work, and all of it was handled. */
-  async #handleStream(stream: SubscribedStream, lease: Lease, signal: AbortSignal): Promise<boolean> {
-    const reader = this.#connection.with({ maxRetries: 1 }); // an unreadable stream must not hold up the claim
-    let [handled, reading] = [false, true];
-    try {
-      for await (const work of readPending<T>(reader, `${this.root}/${escapeName(stream.name)}`, stream, this.#retries.has(stream.name), signal)) {
-        const { offset } = work;
-        reading = false;
-        if (lease.held()) await this.handler(work);
-        if (!lease.held()) throw signal.reason; // an aborted handler may have returned early
-        lease.ack(stream.name, offset);
-        handled = reading = true;
-      }
-      return handled;
-    } catch (error) {
-      if (handled) this.#retries.forget(stream.name);
-      // A stream that was deleted, replaced or trimmed is not in the next claim, or has other offsets there.
-      const first = this.#retries.fail(stream.name) === 1;
-      if (!signal.aborted && !(first && reading && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained"))) this.#report(error, stream.name);
-      return false;
-    }
-  }
+  /** Reports a failure of the subscription when it begins. */
+  readonly #onStatus = (failure?: Failure): void => {
+    if (failure && failure.code !== this.#status) this.#report(new UrsulaError(409, failure.code, failure.message));
+    this.#status = failure?.code;
+  };
 }

@@ -1,0 +1,207 @@
+import { now, Timer } from "../clock.js";
+import type { Connection } from "../connection.js";
+import { hasCode } from "../errors.js";
+import type { Batch } from "../live.js";
+import { escapeName } from "../urls.js";
+import { abortable, Condition } from "../wait.js";
+import { type Attempts, crashed, failed, fromJson, started } from "./attempts.js";
+import { type Ack, type Claim, type ClaimedStream, type Holder, Lease, pollMs } from "./lease.js";
+import type { Work, WorkOptions } from "./options.js";
+import { type Cursor, Queue } from "./queue.js";
+import { pastTrim, readWork } from "./read.js";
+import type { Failure } from "./subscribe.js";
+import { isWakeEvent } from "./wakes.js";
+
+/** What the lanes need from their worker. */
+export interface Context<T> {
+  connection: Connection;
+  /** The URLs of the bucket's root, and of the subscription. */
+  root: string;
+  url: string;
+  options: WorkOptions & { concurrency: number };
+  handler: (work: Work<T>) => unknown;
+  stop: AbortSignal;
+  report: (error: unknown, name?: string) => void;
+  onStatus: (failure?: Failure) => void;
+}
+
+/** The state of one lease. */
+interface Term {
+  lease: Lease;
+  queue: Queue;
+  succeeded: boolean;
+  /** The lease is kept until then. */
+  keepUntil: number;
+}
+
+/** One read of a stream, and one call of the handler. */
+interface Turn {
+  term: Term;
+  cursor: Cursor;
+  controller: AbortController;
+  called: boolean;
+}
+
+/** How long the lease is kept after a wake event. Subscriptions that select each other's wake streams would otherwise wake each other for ever. */
+const afterWakeEventMs = 3 * pollMs;
+
+/** Runs the handler on the pending streams, in turns. A turn may outlast its lease, and keeps its lane and its stream until it ends. */
+export class Lanes<T> {
+  readonly #turns = new Map<string, Turn>();
+  readonly #changed = new Condition();
+  readonly #reader: Connection;
+  #last: Term | undefined;
+
+  constructor(private readonly context: Context<T>) {
+    const { connection, stop, options: { graceMs = 0 } } = context;
+    this.#reader = connection.with({ maxRetries: 1 }); // an unreadable stream must not keep its lane
+    stop.addEventListener("abort", () => {
+      this.#abort(stop.reason, ({ called }) => !called || graceMs === 0);
+      const grace = new Timer(graceMs, () => { this.#abort(stop.reason); });
+      void this.drained().then(() => grace.cancel());
+    });
+  }
+
+  /** Returns when a lane is free, or the worker stops. */
+  async free(): Promise<void> {
+    while (this.#turns.size >= this.context.options.concurrency && !this.context.stop.aborted) await this.#changed.wait();
+  }
+
+  /** Returns when no handler is running. */
+  async drained(): Promise<void> {
+    while (this.#turns.size > 0) await this.#changed.wait();
+  }
+
+  /** Works until nothing is pending, the lease is lost, or the worker has stopped. It reports whether any work was finished. */
+  async serve(claim: Claim, sentAt: number): Promise<boolean> {
+    const { stop, options } = this.context;
+    const [term, claimedAt] = [this.#begin(claim, sentAt), now()];
+    const { lease, queue } = term;
+    while (lease.held()) {
+      // Without the extension, new work waits for the next claim, so retries must not prolong this one.
+      const time = lease.extended ? now() : claimedAt;
+      const hasRoom = (): boolean => !stop.aborted && this.#turns.size < options.concurrency;
+      for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns)); ) this.#start(term, cursor);
+      const busy = [...this.#turns.values()].some((turn) => turn.term === term);
+      const lingers = now() < term.keepUntil;
+      if (!busy && (stop.aborted || !(lingers || (lease.extended && queue.waiting > 0)))) break;
+      const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, lingers ? term.keepUntil : Infinity);
+      await this.#changed.wait(undefined, next === Infinity ? undefined : next - now());
+    }
+    await lease.end(stop);
+    return term.succeeded;
+  }
+
+  #begin(claim: Claim, sentAt: number): Term {
+    const { connection, url, stop, report, onStatus } = this.context;
+    // What was finished when the last lease ended need not be repeated, unless another worker has moved the cursor.
+    const [finished, pending]: [Ack[], ClaimedStream[]] = [[], []];
+    for (const stream of claim.streams.filter((s) => s.has_pending)) {
+      const ack = this.#last?.lease.acks.get(stream.path);
+      if (ack?.from === stream.acked_offset && !stream.skipped_bytes) finished.push(ack);
+      else pending.push(stream);
+    }
+    const queue = new Queue(pending, this.#last?.queue);
+    const holder: Holder = {
+      listEveryMs: () => (stop.aborted ? Infinity : queue.healthy), // a long queue needs no news for a while
+      onList: ({ streams = [], failure }) => {
+        for (const stream of streams) queue.add(stream);
+        onStatus(failure);
+        this.#changed.notify();
+      },
+      onError: report,
+    };
+    const lease = new Lease(connection, `${url}/ack`, claim, sentAt, holder);
+    const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0 });
+    lease.lost.addEventListener("abort", () => { this.#abort(lease.lost.reason); });
+    for (const ack of finished) lease.ack(ack);
+    for (const cursor of queue.cursors()) if (cursor.attempts.running) record(term, cursor, crashed(cursor.attempts, claim.lease_ttl_ms));
+    return term;
+  }
+
+  #abort(reason: unknown, selects: (turn: Turn) => boolean = () => true): void {
+    for (const turn of this.#turns.values()) if (selects(turn)) turn.controller.abort(reason);
+    this.#changed.notify();
+  }
+
+  #start(term: Term, cursor: Cursor): void {
+    const turn = { term, cursor, controller: new AbortController(), called: false };
+    this.#turns.set(cursor.name, turn);
+    void this.#run(turn).then((hasMore) => {
+      if (hasMore) term.queue.put(cursor);
+      else term.queue.drop(cursor);
+      this.#turns.delete(cursor.name);
+      this.#changed.notify();
+    });
+  }
+
+  /** Reports whether the stream needs another turn. */
+  async #run(turn: Turn): Promise<boolean> {
+    const { term, cursor, controller: { signal } } = turn;
+    const before = cursor.attempts;
+    try {
+      const batch = await this.#read(turn);
+      if (!batch) return false;
+      await this.#call(turn, batch);
+      term.lease.ack({ stream: cursor.name, from: cursor.offset, offset: batch.offset, closed: (batch.closed && this.context.options.reportClose) || undefined });
+      term.succeeded = true;
+      Object.assign(cursor, { offset: batch.offset, skippedBytes: 0, attempts: fromJson(), failures: 0 });
+      // Without the extension, a busy stream must not prolong the claim.
+      return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
+    } catch (error) {
+      if (!turn.called) cursor.attempts = before;
+      if (term.lease.lost.aborted) return true; // the next claim counts a running call as a crash
+      if (signal.aborted) {
+        record(term, cursor, { ...cursor.attempts, running: false });
+        return false;
+      }
+      // The next list or claim has other offsets for a stream that was deleted, replaced or trimmed, or lacks it.
+      const changed = !turn.called && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained");
+      if (changed && term.lease.extended) return false;
+      record(term, cursor, failed(cursor.attempts, ++cursor.failures, error));
+      if (!changed || cursor.failures > 1) this.context.report(error, cursor.name);
+      return true;
+    }
+  }
+
+  /** Returns the stream's next batch, unless that has no news. */
+  async #read({ term, cursor, controller: { signal } }: Turn): Promise<Batch | undefined> {
+    const { root, options } = this.context;
+    const read = (): Promise<Batch> => readWork(this.#reader, `${root}/${escapeName(cursor.name)}`, cursor.offset, options.batch === false, signal);
+    const batch = await read().catch((error: unknown) => {
+      // The server counts what a trim has deleted, and moves the cursor. That of release 0.4 does not, so a retry skips the bytes itself.
+      const skip = !term.lease.extended && cursor.failures > 0 && pastTrim(error, cursor.offset);
+      if (!skip) throw error;
+      [cursor.offset, cursor.skippedBytes] = [skip[0], cursor.skippedBytes + skip[1]];
+      return read();
+    });
+    return this.#hasNews(batch, cursor) ? batch : undefined;
+  }
+
+  #hasNews({ messages, bytes, closed }: Batch, { skippedBytes }: Cursor): boolean {
+    return messages.length + bytes.length + skippedBytes > 0 || (closed && this.context.options.reportClose === true);
+  }
+
+  /** Records the attempt on the server, since it may kill the process, and then calls the handler. It returns only if the batch is finished. */
+  async #call(turn: Turn, batch: Batch): Promise<void> {
+    const { term, cursor, controller } = turn;
+    const [{ lease }, { name, skippedBytes }, { signal }] = [term, cursor, controller];
+    record(term, cursor, started(cursor.attempts), () => { controller.abort(new Error(`the stream ${name} was deleted, or has left the subscription`)); });
+    if (lease.extended || lease.acks.has(name)) await abortable(lease.flush(), signal);
+    while (lease.held() && lease.aged()) await abortable(lease.flush(), signal);
+    signal.throwIfAborted();
+    const messages = this.context.options.streams?.includes(name) ? batch.messages : batch.messages.filter((message) => !isWakeEvent(message));
+    if (messages.length < batch.messages.length) term.keepUntil = now() + afterWakeEventMs;
+    const work = { ...batch, messages: messages as T[], name, skippedBytes, attempt: cursor.attempts.count, signal };
+    if (!this.#hasNews(work, cursor)) return;
+    turn.called = true;
+    await this.context.handler(work);
+    signal.throwIfAborted(); // an aborted handler may have returned early
+  }
+}
+
+/** Changes the attempts at a cursor, here and on the server. */
+function record({ lease }: Term, cursor: Cursor, attempts: Attempts, onStale?: () => void): void {
+  cursor.attempts = attempts;
+  lease.note({ stream: cursor.name, offset: cursor.offset, attempts, onStale });
+}

@@ -1,0 +1,90 @@
+import { type Attempts, fromJson, isSuspect } from "./attempts.js";
+import type { ClaimedStream } from "./lease.js";
+
+/** A worker's position in a pending stream. */
+export interface Cursor {
+  readonly name: string;
+  offset: string;
+  /** The tail when the server last listed the stream. */
+  tail: string;
+  skippedBytes: number;
+  attempts: Attempts;
+  /** How often this worker has failed at the offset, in a read or a call. */
+  failures: number;
+}
+
+/** The pending streams of one lease, in the order of their turns. */
+export class Queue {
+  /** Also those whose turn it is. */
+  readonly #cursors = new Map<string, Cursor>();
+  readonly #healthy = new Set<Cursor>();
+  readonly #retries = new Set<Cursor>();
+  #retryFirst = false;
+
+  /** `previous` is the queue of the worker's last lease. It may know of attempts that the server has not recorded. */
+  constructor(streams: readonly ClaimedStream[], previous?: Queue) {
+    for (const stream of streams) {
+      const [cursor, known] = [cursorOf(stream), previous && previous.#cursors.get(stream.path)];
+      if (known?.offset === cursor.offset && known.attempts.count >= cursor.attempts.count) [cursor.attempts, cursor.failures] = [known.attempts, known.failures];
+      this.put(cursor);
+    }
+  }
+
+  get waiting(): number {
+    return this.#healthy.size + this.#retries.size;
+  }
+
+  /** How many of those have never failed. */
+  get healthy(): number {
+    return this.#healthy.size;
+  }
+
+  cursors(): Iterable<Cursor> {
+    return this.#cursors.values();
+  }
+
+  /** Adds a stream that the server has listed. A known one keeps its place, unless it was trimmed or replaced. */
+  add(stream: ClaimedStream): void {
+    const known = this.#cursors.get(stream.path);
+    if (known?.offset === stream.acked_offset) known.tail = stream.tail_offset;
+    else if (!known || this.#healthy.delete(known) || this.#retries.delete(known)) this.put(cursorOf(stream));
+  }
+
+  /** Puts a stream at the end. */
+  put(cursor: Cursor): void {
+    this.#cursors.set(cursor.name, cursor);
+    (cursor.attempts.count + cursor.failures > 0 ? this.#retries : this.#healthy).add(cursor);
+  }
+
+  /** Ends the turn of a stream that has no more work. */
+  drop({ name }: Cursor): void {
+    this.#cursors.delete(name);
+  }
+
+  /**
+   * Takes the next stream that is due at `time`, and that can run beside the `running` ones. Healthy streams and retries alternate,
+   * so that neither kind waits for all of the other.
+   */
+  take(time: number, running: ReadonlyMap<string, { cursor: Cursor }>): Cursor | undefined {
+    const hasSuspect = this.#retries.size > 0 && [...running.values()].some(({ cursor }) => isSuspect(cursor.attempts));
+    for (const waiting of this.#retryFirst ? [this.#retries, this.#healthy] : [this.#healthy, this.#retries]) {
+      for (const cursor of waiting) {
+        if (cursor.attempts.due > time || running.has(cursor.name) || (hasSuspect && isSuspect(cursor.attempts))) continue;
+        waiting.delete(cursor);
+        this.#retryFirst = waiting === this.#healthy;
+        return cursor;
+      }
+    }
+    return undefined;
+  }
+
+  /** Returns when the first pause after `time` ends. */
+  nextDue(time: number): number {
+    let first = Infinity;
+    for (const { attempts: { due } } of this.#retries) if (due > time && due < first) first = due;
+    return first;
+  }
+}
+
+const cursorOf = (s: ClaimedStream): Cursor =>
+  ({ name: s.path, offset: s.acked_offset, tail: s.tail_offset, skippedBytes: s.skipped_bytes ?? 0, attempts: fromJson(s.attempt), failures: 0 });
