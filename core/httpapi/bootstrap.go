@@ -32,6 +32,15 @@ func (b *bootstrap) size() uint64 {
 // buffer returns the size of the write buffer for the multipart response.
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
 
+// isCompressible reports whether the response is worth compressing. That of a text stream is, like a page. That of another
+// stream is if its messages are so small that the framing matters, to judge by the piece that is loaded.
+func (b *bootstrap) isCompressible() bool {
+	if stream.IsText(b.updates.Info.ContentType) && b.size() > minCompressed {
+		return true
+	}
+	return uint64(len(b.updates.Ends))*partFraming > max(minCompressed, b.updates.Size()/8)
+}
+
 // release releases the page of the snapshot, the page of the messages, and the memory reserved for the response.
 func (b *bootstrap) release() {
 	b.snapshot.Release()
@@ -41,13 +50,14 @@ func (b *bootstrap) release() {
 
 // bootstrapHandler serves GET {stream}/bootstrap, which returns a stream's snapshot and the messages after it.
 type bootstrapHandler struct {
-	auth       authorizer
-	present    store.Reader
-	responses  *memory
-	pieceBytes int64
-	advisor    *resumeAdvisor
-	ids        identities
-	errs       errorWriter
+	auth         authorizer
+	present      store.Reader
+	responses    *memory
+	pieceBytes   int64
+	uncompressed bool
+	advisor      *resumeAdvisor
+	ids          identities
+	errs         errorWriter
 }
 
 // serve serves a stream's snapshot and all messages after it, as the parts of one multipart response.
@@ -133,9 +143,15 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 // writeBootstrap sends the snapshot and the messages after it as a multipart response. It streams both, so it holds at
 // most two pieces in memory, however long the stream is.
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap) error {
-	parts := newMultipartWriter(w, r, &b.mem, int(b.buffer()))
+	head, compress := w.Header(), false
+	if !h.uncompressed && b.isCompressible() {
+		vary(head, byEncoding)
+		if compress = takesGzip(r); compress {
+			head["Content-Encoding"] = gzipped
+		}
+	}
+	parts := newMultipartWriter(w, r, &b.mem, int(b.buffer()), compress)
 	defer parts.client.finish(&b.mem)
-	head := w.Header()
 	setContentType(head, "multipart/mixed; boundary="+parts.Boundary())
 	setPosition(head, b.updates)
 	setRetained(head, &b.updates.Info)

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -12,7 +13,7 @@ import (
 	"ursula/core/stream"
 )
 
-// minCompressed is the size above which a page is worth compressing.
+// minCompressed is the size above which a page or a bootstrap is worth compressing.
 const minCompressed = 1 << 10
 
 // isCompressible reports whether the page would be compressed for a client that accepts gzip. If so, the response
@@ -21,11 +22,16 @@ func (p *pageWriter) isCompressible(page *store.Page) bool {
 	return !p.uncompressed && page.Len() > minCompressed && stream.IsText(page.Info.ContentType)
 }
 
-// compresses reports whether the page is sent compressed in the response to r. Responses over HTTP/1.0 are never
-// compressed. The length of a compressed body may not be known in advance, and HTTP/1.0 has no chunked encoding. So the
-// client could not tell the end of the body from a broken connection.
+// compresses reports whether the page is sent compressed in the response to r.
 func (p *pageWriter) compresses(r *http.Request, page *store.Page) bool {
-	return p.isCompressible(page) && r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
+	return p.isCompressible(page) && takesGzip(r)
+}
+
+// takesGzip reports whether the response to r may be compressed. Responses over HTTP/1.0 never are. The length of a
+// compressed body may not be known in advance, and HTTP/1.0 has no chunked encoding. So the client could not tell the
+// end of the body from a broken connection.
+func takesGzip(r *http.Request) bool {
+	return r.ProtoAtLeast(1, 1) && acceptsGzip(r.Header["Accept-Encoding"])
 }
 
 // acceptsGzip reports whether Accept-Encoding allows gzip, with a weight (q value) at least as high as that of
@@ -89,4 +95,23 @@ func (c *compressor) add(parts [][]byte, last bool) [][]byte {
 		_ = c.zip.Close()
 	}
 	return [][]byte{c.out.Bytes()}
+}
+
+// compressingWriter compresses each write as one piece.
+type compressingWriter struct {
+	*compressor
+	to io.Writer
+}
+
+func (c *compressingWriter) Write(p []byte) (int, error) {
+	if _, err := c.to.Write(c.add([][]byte{p}, false)[0]); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+// Close ends the gzip data.
+func (c *compressingWriter) Close() error {
+	_, err := c.to.Write(c.add(nil, true)[0])
+	return err
 }

@@ -4,6 +4,7 @@ import (
 	"compress/gzip"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -76,6 +77,47 @@ func TestPagesThatAreNotCompressed(t *testing.T) {
 	res := s.open("GET", "s?offset=-1&live=sse", "", "Accept-Encoding", "gzip")
 	defer res.Body.Close()
 	s.expect(reply{status: res.StatusCode, header: res.Header}, 200, "Content-Encoding", "")
+}
+
+func TestCompressedBootstraps(t *testing.T) {
+	const binary = "application/octet-stream"
+	for name, row := range map[string]struct {
+		contentType, message string
+		count, snapshot      int
+		accept               string
+		off                  bool
+		encoding, vary       string
+	}{
+		"keystrokes":       {"application/json", `"AQGr3s2cDwCEq97NnA8AAXgA"`, 200, 10, "gzip", false, "gzip", "Accept-Encoding"},
+		"large snapshot":   {"application/json", "1", 1, 3 * store.PieceBytes, "gzip", false, "gzip", "Accept-Encoding"},
+		"small messages":   {binary, "x", 100, 10, "gzip", false, "gzip", "Accept-Encoding"},
+		"large messages":   {binary, strings.Repeat("x", 1000), 20, 10, "gzip", false, "", ""},
+		"short":            {"application/json", "1", 3, 10, "gzip", false, "", ""},
+		"not offered":      {"application/json", "1", 1, 2000, "br", false, "", "Accept-Encoding"},
+		"turned off, text": {"application/json", "1", 1, 2000, "gzip", true, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := serve(t, func(o *Options) { o.Uncompressed = row.off })
+			first := s.create("s", row.contentType, row.message).header.Get("Stream-Next-Offset")
+			state := strings.Repeat("s", row.snapshot)
+			s.expect(s.do("PUT", below("snapshot", "s", first), state, "Content-Type", binary), 204)
+			want := []string{binary + " " + state}
+			for range row.count {
+				s.do("POST", "s", row.message, "Content-Type", row.contentType)
+				want = append(want, row.contentType+" "+row.message)
+			}
+			r := s.do("GET", "__ds/bootstrap/s", "", "Accept-Encoding", row.accept)
+			s.expect(r, 200, "Content-Encoding", row.encoding, "Vary", row.vary)
+			sent, content := len(r.body), row.snapshot+row.count*len(row.message)
+			limit := content + (row.count+2)*(partFraming+2)
+			if row.encoding != "" {
+				r.body, limit = unzipped(t, r.body), content/10+5*row.count+500
+			}
+			if got := s.partsOf(r); sent > limit || !slices.Equal(got, want) {
+				t.Errorf("%d parts in %d bytes, want %d in at most %d", len(got), sent, len(want), limit)
+			}
+		})
+	}
 }
 
 func TestAcceptsGzip(t *testing.T) {

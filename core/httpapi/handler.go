@@ -116,7 +116,10 @@ func New(opts Options) *Handler {
 	h.snapshots = &snapshotHandler{
 		auth: auth, writer: o.Writer, present: o.Present, locator: locator, bodies: bodies, pages: pages, public: public, cachings: cachings,
 	}
-	bootstraps := &bootstrapHandler{auth: auth, present: o.Present, responses: responses, pieceBytes: o.PieceBytes, advisor: advisor, ids: ids, errs: errs}
+	bootstraps := &bootstrapHandler{
+		auth: auth, present: o.Present, responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed,
+		advisor: advisor, ids: ids, errs: errs,
+	}
 	h.parts = map[string]func(http.ResponseWriter, *http.Request, target) error{
 		partBatch:       h.appends.appendBatch,
 		partTransaction: h.appends.transaction,

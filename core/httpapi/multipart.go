@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bufio"
 	"bytes"
+	"crypto/rand"
 	"io"
 	"mime/multipart"
 	"net/http"
@@ -17,12 +18,15 @@ const (
 	// multipartOverhead is the number of extra bytes in a write buffer for multipart boundaries and part headers. It is
 	// enough for a response with a few parts.
 	multipartOverhead = 1 << 10
+	// partFraming is about the size of one part's boundary and header.
+	partFraming = 72
 )
 
 // multipartWriter writes messages to a client, each as a part of a multipart response. After an error it writes nothing more.
 type multipartWriter struct {
 	*multipart.Writer
 	out         *bufio.Writer
+	zip         *compressingWriter // behind out; nil if the response is not compressed
 	client      writeDeadline
 	contentType string    // the Content-Type of the parts that write begins
 	part        io.Writer // the current message; nil between messages
@@ -30,10 +34,17 @@ type multipartWriter struct {
 	err         error
 }
 
-func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffer int) *multipartWriter {
+func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffer int, compress bool) *multipartWriter {
 	to := newSender(w, r, mem)
-	out := bufio.NewWriterSize(&to, buffer)
-	return &multipartWriter{Writer: multipart.NewWriter(out), out: out, client: to.client}
+	p := &multipartWriter{out: bufio.NewWriterSize(&to, buffer), client: to.client}
+	if compress {
+		p.zip = &compressingWriter{newCompressor(), &to}
+		p.out.Reset(p.zip)
+	}
+	p.Writer = multipart.NewWriter(p.out)
+	// Each message repeats the boundary. This one cannot be guessed either, and is less than half as long as the default.
+	p.err = p.SetBoundary(rand.Text())
+	return p
 }
 
 // begin begins a part.
@@ -65,6 +76,9 @@ func (p *multipartWriter) close() error {
 	}
 	if p.err == nil {
 		p.err = p.out.Flush()
+	}
+	if p.err == nil && p.zip != nil {
+		p.err = p.zip.Close()
 	}
 	return p.err
 }
