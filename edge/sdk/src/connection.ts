@@ -1,10 +1,12 @@
 import type { BackoffOptions } from "@durable-streams/client";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
+import { now } from "./clock.js";
 import { Credential } from "./credential.js";
-import { CredentialError, isTemporary, RedirectError, UrsulaError } from "./errors.js";
+import { asError, CredentialError, isTemporary, RedirectError, UrsulaError } from "./errors.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
 import { pollMs, takeSlot } from "./slots.js";
-import { Scope, sleep } from "./wait.js";
+import { slowestUpload, Uploads } from "./uploads.js";
+import { abortable, Scope, sleep } from "./wait.js";
 
 export interface ConnectionOptions {
   /** A bearer token, or a signed URL. */
@@ -42,8 +44,7 @@ export interface Call extends RequestInit {
 /** How long a poll by SSE waits for another event. */
 const pollIdleMs = 500;
 
-/** The slowest upload that does not time out, in bytes per millisecond. */
-const slowestUpload = 8;
+const lineFeed = 10;
 
 /** Node 20 cannot send bytes again after a 307 or 308, but can send a `Blob`. */
 const defaultFetch = (url: RequestInfo | URL, init: RequestInit): Promise<Response> =>
@@ -119,7 +120,7 @@ export class Connection {
   readonly credential: Credential;
   readonly #options: ConnectionOptions;
 
-  constructor(options: ConnectionOptions, credential?: Credential) {
+  constructor(options: ConnectionOptions, credential?: Credential, private readonly uploads = new Uploads()) {
     this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
     this.#options = options;
     this.timeoutMs = options.timeoutMs ?? 45_000;
@@ -128,12 +129,12 @@ export class Connection {
 
   /** Returns a connection with the same credential and another backoff. */
   with(backoff: Partial<BackoffOptions>): Connection {
-    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential);
+    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential, this.uploads);
   }
 
   /** Returns a connection with another token, which is not renewed. */
   as(token: string, timeoutMs: number): Connection {
-    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs });
+    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs }, undefined, this.uploads);
   }
 
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
@@ -146,7 +147,7 @@ export class Connection {
       const response = await (this.#options.fetch ?? defaultFetch)(url, { ...init, headers });
       delivery.redirected ||= response.status === 401 && response.redirected;
       delivery.possible = response.status !== 401 || delivery.redirected;
-      if (response.ok && (await proof(response))) return response;
+      if (response.ok && (await proof(response, () => Promise.resolve(response.clone())))) return response;
       const error = response.ok ? new PageError(response) : await redirectError(response, init.method);
       if (!error) return response;
       response.body?.cancel().catch(() => undefined); // with an unfinished clone, this would not settle
@@ -190,8 +191,11 @@ export class Connection {
     }
   }
 
-  /** Yields `{event: "open"}` and the events of one SSE response. It throws if the connection breaks. An incomplete event is dropped. */
-  async *response(url: URL, init: RequestInit): AsyncGenerator<EventSourceMessage> {
+  /**
+   * Yields `{event: "open"}` and the events of one SSE response. It throws if the connection breaks. An incomplete event is dropped.
+   * It calls `onWait` when it has yielded all that has arrived, and tells whether that ends inside an event.
+   */
+  async *response(url: URL, init: RequestInit, onWait?: (inside: boolean) => void): AsyncGenerator<EventSourceMessage> {
     const scope = new Scope(init.signal);
     try {
       const response = await this.#begin(url, { ...init, proof: isEvents }, scope);
@@ -206,6 +210,7 @@ export class Connection {
           if (init.method === "POST" && event.event === "listing") throw new PageError(response); // as a GET, a list follows the whole bucket
           yield event;
         }
+        onWait?.(chunk.at(-1) !== lineFeed);
       }
     } finally {
       scope.abort();
@@ -237,11 +242,16 @@ export class Connection {
   /** Is `response` while a connection is free for it. Otherwise it is a poll, which ends when the server has nothing more to send, or the caller takes no more. */
   async *#withSlot(url: URL, init: RequestInit, signal?: AbortSignal): AsyncGenerator<EventSourceMessage> {
     const [release, scope, idle] = [await takeSlot(url.href), new Scope(signal), new Error("idle")];
-    let timer;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    let begun = false;
+    const restart = (inside: boolean): void => {
+      clearTimeout(timer);
+      if (!release && begun && !inside) timer = setTimeout(() => { scope.abort(idle); }, pollIdleMs);
+    };
     try {
-      for await (const event of this.response(url, { ...init, signal: scope.signal })) {
-        clearTimeout(timer);
-        if (!release && event.event !== "open") timer = setTimeout(() => { scope.abort(idle); }, pollIdleMs);
+      for await (const event of this.response(url, { ...init, signal: scope.signal }, restart)) {
+        begun = event.event !== "open";
+        restart(false);
         yield event;
         if (scope.signal.aborted) return; // the caller was slow, so more events may be due
       }
@@ -255,16 +265,33 @@ export class Connection {
     }
   }
 
-  async #begin(url: string | URL, init: Call, scope: Scope, delivery?: Delivery): Promise<Response> {
+  async #begin(url: string | URL, { proof = isRead, ...init }: Call, scope: Scope, delivery?: Delivery): Promise<Response> {
     scope.signal.throwIfAborted();
-    const { body } = init;
-    const size = typeof body === "string" ? body.length : body instanceof Uint8Array || body instanceof ArrayBuffer ? body.byteLength : 0;
-    const response = await scope.limit(this.timeoutMs + size / slowestUpload, this.fetch(url, { ...init, signal: scope.signal }, delivery));
+    // A body that the proof reads is timed by its pauses, as every other is.
+    let onBody = (): void => undefined;
+    const hasBody = new Promise<void>((resolve) => (onBody = resolve));
+    const timed: Proof = (answer) => proof(answer, () => (onBody(), this.#whole(answer.clone(), scope)));
+    const sent = this.fetch(url, { ...init, proof: timed, signal: scope.signal }, delivery);
+    await this.#upload(init.body, Promise.race([sent, hasBody]), scope);
+    const response = await abortable(sent, scope.signal);
     if (response.ok) return response;
     const text = await this.#whole(response, scope).then((whole) => whole.text(), () => "");
     const error = UrsulaError.from({ status: response.status, headers: response.headers, text, url: String(url) });
     if (delivery) delivery.possible = delivery.redirected === true || mayFollowDelivery(response, error);
     throw error;
+  }
+
+  /** Waits for the beginning of a response, for as long as the request's body may take. */
+  async #upload(body: Call["body"], answered: Promise<unknown>, scope: Scope): Promise<void> {
+    const size = typeof body === "string" ? body.length : body instanceof Uint8Array || body instanceof ArrayBuffer ? body.byteLength : 0;
+    const [began, allowedMs] = [now(), this.uploads.allow(size)];
+    try {
+      await scope.limit(this.timeoutMs + allowedMs, answered);
+      this.uploads.answered(size, now() - began > this.timeoutMs + size / slowestUpload);
+    } catch (error) {
+      if (asError(error).name === "TimeoutError") this.uploads.timedOut(size, allowedMs);
+      throw error;
+    }
   }
 
   async #whole(response: Response, scope: Scope): Promise<Response> {

@@ -31,6 +31,8 @@ export interface Followed {
 interface Reader extends Followed {
   /** Ends the read, at the end of a closed stream if there is no error. */
   end: (error?: unknown) => void;
+  /** The response has reached the stream's tail. */
+  current?: boolean;
 }
 
 /** The server's limit of 10,000 entries, of which a stream with a channel takes two. */
@@ -39,7 +41,7 @@ const maxList = 5000;
 /** How long a list waits for more streams before it reconnects. Its response goes on meanwhile. */
 const gatherMs = 20;
 
-/** How long streams are read without their channels after a temporary failure. */
+/** How long streams are read without their channels after a temporary failure, and then until they are up to date. */
 const retryChannelsMs = 3000;
 
 /** Streams that are polled one by one get at most 20 requests a second. */
@@ -128,8 +130,9 @@ export class Follower {
     if (!failure) return true;
     if (hasCode(failure, "invalid-stream-list")) failure = new UrsulaError(400, "presence-unsupported", `the server refuses presence, and may need an upgrade (${failure.message})`);
     for (const { place, channel } of listeners) if (group.get(place.url)?.channel === channel) channel?.lost(failure);
-    // The next response tries again. After a temporary failure it comes early.
-    if (live && isTemporary(failure)) abortAfter(retryChannelsMs, scope);
+    for (const reader of readers) reader.current = false;
+    // The next response tries again. After a temporary failure it comes early, but not so early that a large update never arrives.
+    if (live && isTemporary(failure)) abortAfter(retryChannelsMs, scope, () => readers.every((reader) => reader.current === true || group.get(reader.place.url) !== reader));
     return false;
   }
 
@@ -202,13 +205,19 @@ export class Follower {
   }
 }
 
-function abortAfter(ms: number, scope: Scope | undefined): void {
-  if (scope) new Timer(ms, () => { scope.abort(); }, false);
+/** Aborts after the first period of `ms` at whose end that is `allowed`. */
+function abortAfter(ms: number, scope: Scope | undefined, allowed = (): boolean => true): void {
+  if (!scope || scope.signal.aborted) return;
+  new Timer(ms, () => {
+    if (allowed()) scope.abort();
+    else abortAfter(ms, scope, allowed);
+  }, false);
 }
 
 function deliver(group: Map<string, Reader>, reader: Reader, batch: Batch): void {
   if (group.get(reader.place.url) !== reader) return;
   reader.offset = batch.offset;
+  reader.current ||= batch.upToDate;
   try {
     reader.receive(batch);
     if (batch.closed) reader.end();

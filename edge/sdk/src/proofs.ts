@@ -1,8 +1,8 @@
 // What shows that a response is the server's answer to a request. A proxy may answer in its place with any content type, and
 // `fetch` follows a 303, or a POST's 301 or 302, with a GET. The caller then sees the response to that read.
 
-/** Reports whether a successful response answers the request. It may read a clone of the body. */
-export type Proof = (response: Response) => boolean | Promise<boolean>;
+/** Reports whether a successful response answers the request. `copy` returns a clone, whose body it may read. */
+export type Proof = (response: Response, copy: () => Promise<Response>) => boolean | Promise<boolean>;
 
 const hasOffset = ({ headers }: Response): boolean => headers.has("Stream-Next-Offset");
 
@@ -18,12 +18,12 @@ export const statusIs = (status: 201 | 204): Proof => (response) => response.sta
 export const isAppended: Proof = (response) => hasOffset(response) && (response.status === 204 || response.headers.has("Producer-Seq"));
 
 /** For the PUT of a stream, which gets a 200 if the stream exists. A read has data, or else is up to date. */
-export const isCreated: Proof = async (response) =>
-  hasOffset(response) && (response.status === 201 || (!response.headers.has("Stream-Up-To-Date") && (await response.clone().arrayBuffer()).byteLength === 0));
+export const isCreated: Proof = async (response, copy) =>
+  hasOffset(response) && (response.status === 201 || (!response.headers.has("Stream-Up-To-Date") && (await (await copy()).arrayBuffer()).byteLength === 0));
 
 /** For a request whose answer is known only by its JSON body. */
-export const bodyIs = (expected: (body: unknown) => boolean): Proof => async (response) => {
-  const text = await response.clone().text();
+export const bodyIs = (expected: (body: unknown) => boolean): Proof => async (_, copy) => {
+  const text = await (await copy()).text();
   try {
     return expected(JSON.parse(text));
   } catch {

@@ -232,3 +232,13 @@ test("an aborted writer leaves its answer open, and its successor can tell that 
   await answer.stream.handle().close();
   assert.deepEqual(await all(answer.page), [stopped]);
 });
+
+test("a heartbeat overtakes a large chunk, and readers skip it", async () => {
+  const name = fresh();
+  const stream = await create(name, json);
+  const overtaken = async () => (await stream.bootstrap()).messages.some(({ data }) => data?.beat);
+  const slow = new Bucket(server, { token, backoff, fetch: async (url, init) => (init.body.length > 10_000 && (await until(overtaken)), fetch(url, init)) });
+  const chunks = [delta("a".repeat(10_000)), words[1]];
+  await writeAnswer(slow.stream(name), streamOf(chunks));
+  assert.deepEqual(await all(await resume(official(stream))), chunks);
+});

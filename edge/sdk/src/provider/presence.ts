@@ -57,6 +57,7 @@ const yieldMs = 500;
 /** A newcomer is answered within one to three of these. The official provider posts its state before it listens. */
 const answerMs = 100;
 
+/** How long a message may take at first. That doubles after a timeout, until a message is fast again: a large state may be on a slow link. */
 const postMs = 5000;
 const farewellMs = 1000;
 
@@ -78,6 +79,7 @@ export class Presence implements Channel {
   #renewal: Timer;
   #sentAt = now();
   #intervalMs = fastestMs;
+  #postMs = postMs;
   #failures = 0;
   #reported: string | undefined;
 
@@ -207,12 +209,14 @@ export class Presence implements Channel {
       const state = this.roster.state();
       if (state.length === 0) return 0;
       [this.#greet, this.#shown, this.#sentAt] = [false, true, now()];
-      await this.#post(() => (greet ? [...state, greeting] : state), postMs, false);
+      await this.#post(() => (greet ? [...state, greeting] : state), this.#postMs, false);
+      if (now() - this.#sentAt < postMs) this.#postMs = postMs;
       [this.#failures, this.#intervalMs] = [0, Math.max(this.#intervalMs * 0.95, fastestMs)];
       if (this.#listening) this.#fail(undefined);
       return this.#intervalMs;
     } catch (error) {
       this.#greet ||= greet;
+      if (asError(error).name === "TimeoutError") this.#postMs *= 2;
       if (this.#listening) this.#fail(error);
       if (hasStatus(error, 429)) this.#intervalMs = Math.min(this.#intervalMs * 2, slowestMs);
       this.#due ||= !isRefusal(error); // after a refusal, the next change or renewal tries again

@@ -1,11 +1,17 @@
-import { toBase64Url } from "./bytes.js";
-import { unref } from "./clock.js";
-import { hasCode, hasStatus } from "./errors.js";
-import type { Stream } from "./stream.js";
-import { Scope } from "./wait.js";
+import { toBase64Url } from "../bytes.js";
+import { unref } from "../clock.js";
+import { hasCode, hasStatus } from "../errors.js";
+import type { Stream } from "../stream.js";
+import { Scope, sleep } from "../wait.js";
+import { heartbeatMs } from "./format.js";
 
 /** With this many characters waiting, a `Gatherer` is full. */
 const maxBatch = 256 * 1024;
+
+/** An append of this many characters may take longer than a heartbeat although nothing is wrong. */
+const largeAppend = 8 * 1024;
+
+const contentType = "application/json";
 
 /**
  * Reports whether an append was refused for what it contains, so that other messages may be accepted. Its sequence number is still
@@ -17,6 +23,7 @@ const refusesContent = (error: unknown): boolean => hasStatus(error, 413) || has
  * Appends JSON messages to an empty stream in order, each once, with one append at a time. Messages wait and share an append until
  * the previous one has ended and `intervalMs` have passed since it began. Urgent messages, the last one and a full batch skip the interval.
  * If the server refuses a message, those before it are stored, and `failure` takes its place and closes the stream.
+ * While a large append is on its way, messages from `beat` overtake it, to show that the writer lives.
  */
 export class Gatherer {
   /** Every request carries it, and it only has to differ from that of a second writer of this stream. */
@@ -37,6 +44,7 @@ export class Gatherer {
     private readonly stream: Stream,
     private readonly intervalMs: number,
     private readonly failure: string,
+    private readonly beat: () => string,
     signal?: AbortSignal,
   ) {
     this.#scope = new Scope(signal);
@@ -104,14 +112,27 @@ export class Gatherer {
     const seq = this.#appends;
     const producer = { id: this.#producer, epoch: 0, seq };
     const recordMatch = seq === 0 ? 0 : undefined; // refuses a second writer
+    const [body, upload] = [`[${messages.join()}]`, new Scope()];
+    if (seq > 0 && body.length >= largeAppend) void this.#beatDuring(upload.signal, close);
     try {
-      await this.stream.append(`[${messages.join()}]`, { contentType: "application/json", producer, recordMatch, close, signal: this.stopped });
+      await this.stream.append(body, { contentType, producer, recordMatch, close, signal: this.stopped }).finally(() => { upload.abort(); });
       this.#appends++;
     } catch (error) {
       if (messages.length === 1 || !refusesContent(error)) throw error;
       const half = messages.length >> 1;
       await this.#append(messages.slice(0, half), false);
       await this.#append(messages.slice(half), close);
+    }
+  }
+
+  /** A beat that finds the stream closed ends the upload, unless that may have closed it. Other failures are left to the upload. */
+  async #beatDuring(signal: AbortSignal, closing: boolean): Promise<void> {
+    for (;;) {
+      await sleep(heartbeatMs, signal);
+      if (signal.aborted) return;
+      await this.stream.append(this.beat(), { contentType, signal }).catch((error: unknown) => {
+        if (!closing && hasCode(error, "stream-closed", "stream-not-found", "stream-gone")) this.#scope.abort(error);
+      });
     }
   }
 }

@@ -1,0 +1,27 @@
+// The chunks in an answer's stream.
+
+/** A UI message chunk of the AI SDK. The fields `seq` and `last` and the type `data-ursula` are reserved. */
+export interface Chunk {
+  type: string;
+}
+
+/** A chunk in the stream. All have `seq`, except for the last one. */
+export interface Stored extends Chunk {
+  seq?: number;
+  last?: true;
+  data?: unknown;
+  delta?: string;
+  transient?: true;
+  errorText?: string;
+}
+
+/** The `data` of the writer's own chunks. */
+export interface Mark {
+  answer: string;
+  /** Counts the heartbeats that were sent beside an upload. Each is a copy of the first chunk, because the next `seq` is taken. */
+  beat?: number;
+}
+
+/** The type of the first chunk, of heartbeats and of a regular end. Being transient data, they are no part of the message. */
+export const markType = "data-ursula";
+export const heartbeatMs = 2000;

@@ -1,0 +1,279 @@
+import type { FetchError } from "@durable-streams/client";
+import { now } from "../clock.js";
+import { asError, hasCode, UrsulaError } from "../errors.js";
+import { slowestUpload } from "../uploads.js";
+import { type Chunk, heartbeatMs, type Mark, markType, type Stored } from "./format.js";
+import { answerHeader, answerOf, type ChatRequest, withAnswer } from "./request.js";
+import { timedOut, within } from "./within.js";
+
+/** What a reader delivers in the place of the last chunk if the stream was closed without one. */
+const stopped: Stored = { type: "error", errorText: "The answer was stopped.", last: true };
+
+const silenceMs = 3 * heartbeatMs;
+
+/** A reader waits in steps of this length. A step that takes longer, as in a frozen or sleeping page, counts only this much. */
+const stepMs = 1000;
+
+/**
+ * How much time counts towards giving up while an open connection has had no chunk. The stored chunks come in one response, so either
+ * there are none, or their download is under way.
+ */
+const downloadWeight = 0.1;
+
+/** An end of a connection that comes this soon after its last chunk was part of the same response. */
+const sameResponseMs = 10;
+
+export interface ResumeOptions {
+  /**
+   * How long an answer may make no progress, heartbeats included, before it fails. The default is two minutes. Time in which the page
+   * does not run is not counted, and the download of what is stored may take ten times as long.
+   */
+  giveUpMs?: number;
+  /** Called with true when the answer is silent for 6 s or reconnecting fails, and with false when that is over. */
+  onStalled?: (stalled: boolean) => void;
+}
+
+/** Closes a connection that nobody waits for any more, once it is open. */
+function discard(attempt: Promise<ReadableStream | null>): void {
+  attempt.then((late) => late?.cancel()).catch(() => undefined);
+}
+
+/** Returns the server's refusal in an error of the official client. The transport may have its own copy of that class. */
+const refusalIn = (error: unknown): UrsulaError | undefined => (asError(error).name === "FetchError" ? UrsulaError.from(error as FetchError) : undefined);
+
+const gone = (): Error => new Error("The answer no longer exists.");
+
+/** One read of an answer, from its first chunk. It shows whole chunks, and not the bytes that arrive. */
+interface Connection {
+  readonly reader: ReadableStreamDefaultReader<Stored>;
+  /** The read whose result has not been taken. */
+  read?: Promise<{ done: boolean; value?: Stored }>;
+  /** It has had a chunk. */
+  begun: boolean;
+  /** It has had a new chunk. */
+  fruitful: boolean;
+  /** When it was opened, or had its last chunk. */
+  heardAt: number;
+}
+
+const close = (connection: Connection | undefined): void => void connection?.reader.cancel().catch(() => undefined);
+
+/** Reads one answer over as many connections as it takes. */
+export class Reader<C extends Chunk> {
+  readonly #cancel = new AbortController();
+  readonly #signal = this.#cancel.signal;
+  readonly #giveUpMs: number;
+  #connection: Connection | undefined;
+  /** The connections that have fallen silent since the last progress, the oldest first. Each doubles `#patienceMs`, so they are few. */
+  readonly #silent: Connection[] = [];
+  #patienceMs = silenceMs;
+  #next = 0;
+  #beat = 0;
+  /** A connection has been open, so the stream has existed. */
+  #found = false;
+  /** `#idleMs` when a connection first ended without an error and without a new chunk, if every connection since has done so. */
+  #endingSince: number | undefined;
+  /** How long it has waited since the last new chunk, while the page was running. */
+  #idleMs = 0;
+  #failures = 0;
+  #error: unknown;
+  #stalled = false;
+
+  constructor(
+    private readonly reconnect: (request: ChatRequest) => Promise<ReadableStream<C> | null>,
+    private request: ChatRequest,
+    private readonly options: ResumeOptions,
+  ) {
+    this.#giveUpMs = options.giveUpMs ?? 120_000;
+    const abort = (): void => {
+      this.#end(request.abortSignal?.reason);
+    };
+    request.abortSignal?.addEventListener("abort", abort, { signal: this.#signal });
+    if (request.abortSignal?.aborted) abort();
+  }
+
+  /** Returns the answer, or null if the backend has none. `sent` is the request that starts it. */
+  async open(sent?: Promise<ReadableStream<C>>): Promise<ReadableStream<C> | null> {
+    try {
+      if (sent) await this.#start(sent);
+      if (!(await this.#connect())) return null;
+    } finally {
+      if (!this.#connection) this.#end();
+    }
+    return new ReadableStream<C>({
+      pull: async (controller) => {
+        try {
+          const { last, ...chunk } = await this.#read();
+          if (chunk.type !== markType) controller.enqueue(chunk as C);
+          if (!last) return;
+          controller.close();
+        } catch (error) {
+          controller.error(error);
+        }
+        this.#end();
+      },
+      cancel: () => {
+        this.#end();
+      },
+    });
+  }
+
+  async #start(sent: Promise<ReadableStream<C>>): Promise<void> {
+    try {
+      let stream = await this.#wait(silenceMs, sent);
+      // The messages may have large files, whose upload shows no progress.
+      const uploadMs = stream === timedOut ? JSON.stringify(this.request.messages ?? []).length / slowestUpload : 0;
+      for (; stream === timedOut; stream = await this.#wait(stepMs, sent)) {
+        this.#report(true);
+        if (this.#idleMs >= this.#giveUpMs + uploadMs) throw this.#lost();
+      }
+      this.#idleMs = 0;
+      this.#use(stream);
+    } catch (error) {
+      discard(sent);
+      // A plain Error is final: the transport reports the backend's refusal so. After a network error the answer may have begun.
+      if ((error instanceof Error && error.name === "Error") || !(await this.#connect())) throw error;
+    }
+  }
+
+  /** Returns the next chunk of the model, or the last chunk of the stream. */
+  async #read(): Promise<Stored> {
+    for (;;) {
+      if (!(await this.#connect())) throw gone();
+      const connection = this.#connection;
+      const stored = connection && (await this.#receive(connection));
+      if (!stored) continue;
+      const { seq, ...chunk } = stored;
+      if (chunk.last) return chunk;
+      if (seq === undefined || seq > this.#next) throw new Error("The answer lacks chunks, or writeAnswer did not write it.");
+      if (seq === 0) this.#note(chunk.data as Mark, connection);
+      if (seq < this.#next) continue;
+      this.#next++;
+      this.#progress(connection);
+      if (chunk.type !== markType) return chunk;
+    }
+  }
+
+  /** Makes later connections ask for the same answer, and checks that they got it. */
+  #note({ answer, beat = 0 }: Mark, connection: Connection): void {
+    if ((answerOf(this.request) ?? answer) !== answer) throw new Error(`The backend returned another answer than the one in ${answerHeader}.`);
+    this.request = withAnswer(this.request, answer);
+    if (beat <= this.#beat) return;
+    this.#beat = beat;
+    this.#progress(connection);
+  }
+
+  #progress(connection: Connection): void {
+    [connection.fruitful, this.#endingSince, this.#idleMs, this.#failures, this.#patienceMs] = [true, undefined, 0, 0, silenceMs];
+    for (const silent of this.#silent.splice(0)) close(silent);
+    this.#report(false);
+  }
+
+  /** Returns nothing, and leaves the connection, if that fails, ends or falls silent while the answer may go on. */
+  async #receive(connection: Connection): Promise<Stored | undefined> {
+    const weight = connection.begun ? 1 : downloadWeight;
+    const ms = Math.min(this.#patienceMs, Math.max((this.#giveUpMs - this.#idleMs) / weight, silenceMs));
+    const read = (connection.read ??= connection.reader.read());
+    const next = await this.#wait(ms, read, weight).catch((error: unknown) => { this.#failed(error); });
+    if (this.#connection !== connection) return undefined;
+    if (next === timedOut) {
+      [this.#endingSince, this.#patienceMs] = [undefined, 2 * this.#patienceMs];
+      this.#keep(connection, read);
+      this.#report(true);
+    } else if (next?.value) {
+      [connection.read, connection.begun, connection.heardAt] = [undefined, true, now()];
+      return next.value;
+    } else {
+      if (next && this.#endsClosed(connection)) return stopped;
+      close(connection);
+    }
+    this.#failures++;
+    this.#connection = undefined;
+    return undefined;
+  }
+
+  /** A silent connection may be busy with a large chunk. If it delivers after all, it is ahead of the later ones, and replaces them. */
+  #keep(connection: Connection, read: Promise<{ done: boolean }>): void {
+    this.#silent.push(connection);
+    read.then(({ done }) => {
+      if (done || !this.#silent.includes(connection)) return;
+      for (const later of [...this.#silent.splice(this.#silent.indexOf(connection)).slice(1), this.#connection]) close(later);
+      this.#connection = connection;
+    }, () => undefined);
+  }
+
+  /**
+   * Reports whether the end of a connection shows that the stream is closed. The official client ends in the same way after three short
+   * live reads, as from a server that shuts down. So the next connection decides: a closed stream has nothing new, and ends with
+   * its last response. If that response is an older one from a cache, the writer's heartbeats stay away instead.
+   */
+  #endsClosed({ fruitful, heardAt }: Connection): boolean {
+    if (fruitful) return false;
+    this.#endingSince ??= this.#idleMs;
+    return now() - heardAt < sameResponseMs || (this.#next > 0 && this.#idleMs - this.#endingSince >= silenceMs);
+  }
+
+  /** Throws if the error shows that the stream was deleted. One that was never found may be yet to be created, as for a queued run. */
+  #failed(error: unknown): void {
+    const refusal = refusalIn(error);
+    if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone();
+    [this.#error, this.#endingSince] = [error, undefined];
+  }
+
+  #use(stream: ReadableStream<C>): void {
+    this.#found = true;
+    if (this.#connection) discard(Promise.resolve(stream)); // a silent one is back
+    else this.#connection = { reader: stream.getReader(), begun: false, fruitful: false, heardAt: now() };
+  }
+
+  /** Asks the backend for a new URL until there is a connection. Returns false if it has no such answer. */
+  async #connect(): Promise<boolean> {
+    const connected = (): boolean => this.#connection !== undefined;
+    for (; !connected(); this.#failures++) {
+      this.#signal.throwIfAborted();
+      if (this.#failures > 1) {
+        if (this.#idleMs >= this.#giveUpMs) throw this.#lost();
+        this.#report(true);
+        await this.#wait(Math.random() * Math.min(50 * 2 ** this.#failures, 3000), new Promise(() => undefined));
+        if (connected()) break;
+      }
+      const attempt = this.reconnect(this.request);
+      try {
+        // The official client retries a server that is down by itself, ever more slowly, and cannot be aborted.
+        const stream = await this.#wait(silenceMs * Math.min(this.#failures + 1, 5), attempt);
+        if (stream !== timedOut) {
+          if (stream) this.#use(stream);
+          break;
+        }
+      } catch (error) {
+        this.#failed(error);
+      }
+      discard(attempt);
+    }
+    return connected();
+  }
+
+  /** Is `within`, and counts the time as idle, by its `weight`. It also times out when a silent connection is back. */
+  async #wait<T>(ms: number, work: Promise<T>, weight = 1): Promise<T | typeof timedOut> {
+    for (const [end, connection] = [now() + ms, this.#connection]; ; ) {
+      const began = now();
+      const result = await within(Math.min(end - began, stepMs), work, this.#signal).finally(() => (this.#idleMs += weight * Math.min(now() - began, stepMs)));
+      if (result !== timedOut || now() >= end || this.#connection !== connection) return result;
+    }
+  }
+
+  #lost(): Error {
+    return new Error("The connection is lost, and the answer is incomplete.", { cause: this.#error });
+  }
+
+  #report(stalled: boolean): void {
+    if (this.#stalled !== stalled) this.options.onStalled?.((this.#stalled = stalled));
+  }
+
+  #end(reason?: unknown): void {
+    this.#cancel.abort(reason);
+    for (const connection of [...this.#silent.splice(0), this.#connection]) close(connection);
+    this.#connection = undefined;
+    this.#report(false);
+  }
+}

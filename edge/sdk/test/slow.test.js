@@ -1,0 +1,273 @@
+// Slow links, in virtual time and with a fake server: whatever keeps arriving gets there, and what is dead is noticed.
+import assert from "node:assert/strict";
+import { beforeEach, test } from "node:test";
+import { Bucket } from "@ursula/sdk";
+import { closeIfAbandoned, resumable, writeAnswer } from "@ursula/sdk/ai";
+import { connectYjs } from "@ursula/sdk/yjs";
+import * as Y from "yjs";
+import { tool } from "./documents.js";
+
+const { Awareness } = tool("y-protocols/awareness");
+
+const timers = new Set();
+let [time, began] = [0, 0];
+const elapsed = () => time - began;
+const sleep = (ms, value) => new Promise((resolve) => setTimeout(() => resolve(value), ms));
+const never = () => new Promise(() => {});
+
+const schedule = (repeats) => (callback, ms) => {
+  const timer = { callback, due: time + ms, every: repeats && ms };
+  timers.add(timer);
+  return timer;
+};
+const clear = (timer) => timers.delete(timer);
+Object.assign(globalThis, { setTimeout: schedule(false), setInterval: schedule(true), clearTimeout: clear, clearInterval: clear });
+performance.now = Date.now = () => time;
+Math.random = () => 0.5;
+
+beforeEach(() => {
+  timers.clear();
+  began = time;
+});
+
+// Lets time pass until the work has settled, for an hour at most.
+async function run(work) {
+  let settled = false;
+  work.catch(() => {}).then(() => (settled = true));
+  for (const end = time + 3_600_000; ; ) {
+    for (let turn = 0; turn < 4; turn++) await new Promise(setImmediate);
+    if (settled) return work;
+    const [timer] = [...timers].sort((a, b) => a.due - b.due);
+    assert.ok(timer?.due < end, "it never ends");
+    time = Math.max(time, timer.due);
+    if (timer.every) timer.due += timer.every;
+    else timers.delete(timer);
+    timer.callback();
+  }
+}
+
+async function until(holds) {
+  while (!holds()) await sleep(500);
+}
+
+// Returns a function that waits until so many bytes have crossed a link, which its transfers share evenly.
+function link(bytesPerSecond) {
+  let transfers = 0;
+  return async (bytes, signal) => {
+    transfers++;
+    for (let left = bytes; left > 0 && !signal?.aborted; left -= bytesPerSecond / transfers) await sleep(Math.min(1000, Math.ceil((1000 * left * transfers) / bytesPerSecond)));
+    transfers--;
+    signal?.throwIfAborted();
+  };
+}
+
+// A response whose parts arrive at 100 bytes a second, in pieces that are further apart than a poll waits.
+function trickle(parts, headers, { open = false } = {}) {
+  const pieces = parts.flatMap((part) => part.match(/[^]{1,100}/g));
+  const pull = async (to) => (pieces.length > 0 ? to.enqueue(new TextEncoder().encode(await sleep(pieces[0].length * 10, pieces.shift()))) : open ? never() : to.close());
+  return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), { headers });
+}
+
+const json = "application/json";
+const sse = { "Content-Type": "text/event-stream" };
+const event = (type, data) => `event: ${type}\ndata: ${typeof data === "string" ? data : JSON.stringify(data)}\n\n`;
+const problem = (status, code) => new Response(JSON.stringify({ code }), { status, headers: { "Content-Type": "application/problem+json" } });
+const stored = () => new Response(null, { status: 204, headers: { "Stream-Next-Offset": "1", "Stream-Snapshot-Digest": "d" } });
+const bucketOf = (fetch, options) => new Bucket("http://127.0.0.1", { fetch, ...options });
+
+const mark = (seq, more) => ({ type: "data-ursula", transient: true, data: { answer: "a", ...more }, seq });
+const file = (seq, size) => ({ type: "file", size, seq });
+const end = { ...mark(), last: true };
+
+// Reads an answer. `connect` gets the number of the connection, and yields its chunks. As with the official transport, a cancel stops no download.
+async function page(connect, options) {
+  const result = { types: [], connections: [], stalls: 0 };
+  const reconnectToStream = async () => {
+    const chunks = connect(result.connections.push(elapsed()));
+    return new ReadableStream({ pull: (to) => chunks.next().then(({ value, done }) => (done ? to.close() : to.enqueue(value))) });
+  };
+  try {
+    const transport = resumable({ reconnectToStream }, { ...options, onStalled: (stalled) => (result.stalls += stalled) });
+    for await (const { type, errorText } of await transport.reconnectToStream({ chatId: "c" })) result.types.push(errorText ?? type);
+  } catch (error) {
+    result.error = error.message;
+  }
+  return result;
+}
+
+test("an answer of any size arrives, live and after a reload, also if that takes longer than giveUpMs", async () => {
+  for (const [size, live] of [[1.5e6, true], [1.5e6, false], [16e6, true], [16e6, false]]) {
+    const carry = link(125_000);
+    const { types, error } = await run(page(async function* (n) {
+      if (live && n === 1) yield mark(0);
+      await carry(size);
+      yield* [mark(0), file(1, size), end];
+    }));
+    assert.deepEqual([types, error], [["file"], undefined]);
+  }
+});
+
+test("large chunks do not cost a download of the earlier ones, and a dead connection after them is left in 6 s", async () => {
+  const chunks = [mark(0), file(1), file(2)];
+  const { types, connections } = await run(page(async function* (n) {
+    if (n === 4) yield* [...chunks, end];
+    if (n === 1) for (const chunk of chunks) yield await sleep(chunk.seq && 10_000, chunk);
+    await never();
+  }));
+  assert.deepEqual([types, connections], [["file", "file"], [0, 6000, 16_000, 26_000]]);
+});
+
+test("a page gives up on a silent writer after giveUpMs, and on a connection without a chunk after ten times that", async () => {
+  for (const [chunks, seconds] of [[[mark(0)], 60], [[], 600]]) {
+    began = time;
+    const { error } = await run(page(async function* () {
+      yield* chunks;
+      await never();
+    }, { giveUpMs: 60_000 }));
+    assert.match(error, /incomplete/);
+    assert.ok(elapsed() >= seconds * 900 && elapsed() <= seconds * 1000 + 6000, `it took ${elapsed()} ms`);
+  }
+});
+
+test("a stop is noticed although a cache has the answer from before it", async () => {
+  const { types } = await run(page(async function* () {
+    yield mark(0);
+    await sleep(50);
+  }));
+  assert.deepEqual(types, ["The answer was stopped."]);
+});
+
+test("a question with a large file may take longer than giveUpMs", async () => {
+  const sendMessages = () => sleep(30_000, new ReadableStream());
+  const ask = (text) => resumable({ sendMessages }, { giveUpMs: 10_000 }).sendMessages({ chatId: "c", messages: [{ role: "user", text }] });
+  await (await run(ask("x".repeat(1e6)))).cancel();
+  await assert.rejects(run(ask("x")), /incomplete/);
+});
+
+// Writes an answer with one large chunk over a slow link. Its responses are slow, too.
+function slowAnswer({ last = false } = {}) {
+  const [answer, carry] = [{ chunks: [], closed: false }, link(20_000)];
+  answer.stream = bucketOf(async (url, { method, headers, body, signal }) => {
+    if (method === "HEAD") return new Response(null, { headers: { "Content-Type": json, "Stream-Next-Offset": "1", ETag: `"${answer.chunks.length}"` } });
+    await carry(body.length, signal);
+    if (answer.closed) return problem(409, "stream-closed");
+    answer.chunks.push(...[JSON.parse(new TextDecoder().decode(body))].flat());
+    answer.closed = headers.has("Stream-Closed");
+    return sleep(answer.closed ? 5000 : 0, stored());
+  }).stream("a");
+  const source = new ReadableStream({ start: (model) => (model.enqueue({ type: "file", url: "x".repeat(200_000) }), last ? model.close() : setTimeout(() => answer.closed || model.close(), 30_000)) });
+  answer.written = writeAnswer(answer.stream, source);
+  return answer;
+}
+
+test("a writer that uploads a large chunk is neither abandoned nor stalled", async () => {
+  for (const last of [false, true]) {
+    const answer = slowAnswer({ last });
+    const reading = page(async function* () {
+      for (let n = 0; ; n++) yield await until(() => answer.chunks[n]).then(() => answer.chunks[n]);
+    });
+    const [abandoned, { types, stalls }] = await run(Promise.all([sleep(500).then(() => closeIfAbandoned(answer.stream, { seconds: 5 })), reading, answer.written]));
+    assert.deepEqual([abandoned, types, stalls], [false, ["file"], 0]);
+  }
+});
+
+test("a stop ends the upload of a large chunk", async () => {
+  const answer = slowAnswer();
+  setTimeout(() => (answer.closed = true), 1000);
+  await assert.rejects(run(answer.written), { code: "stream-closed" });
+  assert.ok(elapsed() < 3000, `it took ${elapsed()} ms`);
+});
+
+test("an abandoned answer is closed over a link whose every response is slow", async () => {
+  const head = () => new Response(null, { headers: { "Content-Type": json, "Stream-Next-Offset": "1", ETag: '"1"' } });
+  assert.equal(await run(closeIfAbandoned(bucketOf((url, { method }) => sleep(2500, method === "HEAD" ? head() : stored())).stream("a"), { seconds: 5 })), true);
+});
+
+test("an upload gets more time after each timeout, small requests do not, and a fast upload ends that", async () => {
+  let carry = link(1000);
+  const send = async (url, { body, signal }) => (await carry(body.length, signal), stored());
+  const [data, contentType] = [new Uint8Array(80_000), "application/octet-stream"];
+  const stream = bucketOf(send, { timeoutMs: 5000 }).stream("a");
+  await run(stream.append(data, { contentType, producer: { id: "p", epoch: 0, seq: 0 } }));
+
+  // Providers and applications repeat their uploads themselves.
+  const once = bucketOf(send, { timeoutMs: 5000, backoff: { maxRetries: 0 } }).stream("a");
+  const seconds = async (body) => ((began = time), await run(once.append(body, { contentType }).catch(() => {})), Math.round(elapsed() / 1000));
+  assert.deepEqual([await seconds(data), await seconds(data), await seconds(data), await seconds(data), await seconds(data)], [15, 25, 45, 80, 80]);
+  carry = never;
+  assert.equal(await seconds(data.subarray(0, 8000)), 6);
+  carry = link(1e9);
+  await seconds(data);
+  carry = never;
+  assert.equal(await seconds(data), 15);
+});
+
+test("a listing and a bootstrap may take longer than timeoutMs, unless they pause for that long", async () => {
+  const name = "n".repeat(1000);
+  const listing = JSON.stringify({ streams: [{ stream_id: name }], has_more: false });
+  const first = (body, open) => bucketOf(async () => trickle([body], {}, { open }), { timeoutMs: 2000, backoff: { maxRetries: 0 } }).list().next();
+  assert.equal((await run(first(listing))).value.name, name);
+  await assert.rejects(run(first("{", true)), { name: "TimeoutError" });
+
+  const parts = `--b\r\nContent-Type: ${json}\r\n\r\n"${name}"\r\n--b--\r\n`;
+  const headers = { "Content-Type": "multipart/mixed; boundary=b", "Stream-Next-Offset": "1", "Stream-Snapshot-Offset": "1", "Stream-Snapshot-Digest": "d" };
+  assert.equal((await run(bucketOf(async () => trickle([parts], headers), { timeoutMs: 2000 }).stream("a").bootstrap())).snapshot.data.length, 1002);
+});
+
+test("a large event arrives in a live read, and in the poll of a page that has no connection to spare", async (t) => {
+  const message = "m".repeat(1000);
+  const events = [event("data", { stream_id: "a", next_offset: "1" }), event("data", { stream_id: "b", next_offset: "1", messages: [message] })];
+  const receive = async () => {
+    for await (const { messages } of bucketOf(async () => trickle(events, sse, { open: true }), { timeoutMs: 2000 }).follow({ a: "-1", b: "-1" })) if (messages.length > 0) return messages;
+  };
+  assert.deepEqual(await run(receive()), [message]);
+
+  events[0] += events.pop(); // so that the first piece has the beginning of the large event
+  const navigator = Object.getOwnPropertyDescriptor(globalThis, "navigator");
+  Object.defineProperty(globalThis, "navigator", { configurable: true, value: { locks: { request: async (name, options, granted) => granted(null) } } });
+  globalThis.document = {};
+  t.after(() => (delete globalThis.document, navigator ? Object.defineProperty(globalThis, "navigator", navigator) : delete globalThis.navigator));
+  assert.deepEqual(await run(receive()), [message]);
+});
+
+// Connects an empty document with presence. `answer` gets the live reads and the presence messages.
+function provider(t, answer) {
+  const doc = new Y.Doc();
+  const awareness = new Awareness(doc);
+  const headers = { "Content-Type": "application/octet-stream", "Stream-Next-Offset": "1_0", ETag: '"1"', "Stream-Up-To-Date": "true", "Stream-Snapshot-Offset": "-1", "Stream-Retained-Offset": "0_0" };
+  const send = async (url, init) => {
+    if (init.method === "HEAD") return new Response(null, { headers });
+    if (String(url).includes("/bootstrap")) return new Response("--b\r\nContent-Type: application/octet-stream\r\n\r\n\r\n--b--\r\n", { headers: { ...headers, "Content-Type": "multipart/mixed; boundary=b" } });
+    return answer(new URL(url), init);
+  };
+  const connected = connectYjs(doc, bucketOf(send).stream("a"), { awareness, onError: () => {} });
+  t.after(() => run(connected.destroy()));
+  return { doc, awareness };
+}
+
+test("a large update arrives while presence keeps failing", async (t) => {
+  const author = new Y.Doc();
+  author.getText().insert(0, "x".repeat(1000));
+  const update = Y.encodeStateAsUpdate(author);
+  const framed = Buffer.from([(update.length & 127) | 128, update.length >> 7, ...update]).toString("base64");
+  let tries = 0;
+  const { doc } = provider(t, (url, { method }) =>
+    (method === "POST" ? (tries++, problem(503, "unavailable")) : trickle([event("data", framed), event("control", { streamNextOffset: "1_9", upToDate: true })], sse, { open: true })));
+  await run(until(() => doc.getText().length === 1000));
+  await run(until(() => tries > 1));
+  assert.ok(elapsed() < 20_000, `presence was tried again after ${elapsed()} ms`);
+});
+
+test("a large presence state arrives", async (t) => {
+  const carry = link(4000);
+  let arrived = 0;
+  const { awareness } = provider(t, async (url, { body, signal }) => {
+    const events = [event("data", { stream_id: "a", next_offset: "1_0", up_to_date: true }), event("awareness", { stream_id: "a", awareness: "default", next_offset: "0" })];
+    if (!url.searchParams.has("awareness")) return trickle(events, sse, { open: true });
+    await carry(body.length, signal);
+    arrived = Math.max(arrived, body.length);
+    return stored();
+  });
+  awareness.setLocalState({ selection: "x".repeat(50_000) });
+  await run(until(() => arrived > 50_000));
+});
