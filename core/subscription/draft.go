@@ -57,6 +57,7 @@ type draft struct {
 
 	allowance *allowance
 	requested bool // a client asks for the links that it adds
+	deferring bool // new links are left to the worker's next request for work
 	full      bool // a link was refused
 }
 
@@ -66,6 +67,8 @@ func (d *draft) set(head wake.Subscription) { d.head, d.changed = head, true }
 // add stages a new link. It returns ErrLimit, wrapped, at a limit.
 func (d *draft) add(link wake.Link) (err error) {
 	switch {
+	case d.deferring:
+		err = ErrLimit
 	case d.head.Links >= d.maxLinks:
 		err = fmt.Errorf("%w: a subscription has at most %d streams, and this one would have more", ErrLimit, d.maxLinks)
 	case d.head.Links > 0 || d.requested: // a pattern's first link always fits, so its streams can be worked off one by one

@@ -82,10 +82,13 @@ func (m *Manager) stage(ctx context.Context, d *draft, j *job, o *outcome) (err 
 		}
 	}
 	if o.backlog, o.discovered = j.backlog, idle || j.listed || in.large() || crowded; o.discovered {
+		d.deferring = d.head.Listed // a commit that takes so long to prepare would lose against each ack of a busy worker
 		if o.backlog, err = d.discover(ctx, j.backlog, in); err != nil {
 			return err
 		}
-		m.noteOverflow(d, o.backlog)
+		if !d.deferring {
+			m.noteOverflow(d, o.backlog)
+		}
 	}
 	if err := d.unmark(ctx, j.deleted); err != nil {
 		return err

@@ -94,8 +94,7 @@ func (m *Manager) survey(head wake.Subscription) (v survey) {
 }
 
 // surveyed ends a request for work that was committed. Of the streams that have not changed meanwhile, only those in keep stay on
-// the shortlist. Unless streams may wait for a link, none stays dirty by name, which spares a reconciliation that would compete
-// with the worker's commits.
+// the shortlist. Unless streams may wait for a link, none stays dirty by name, so the next request need not read them.
 func (m *Manager) surveyed(id string, v survey, keep map[string]bool, waiting bool) {
 	m.tell(func(s *scheduler) {
 		e := s.entry(id)

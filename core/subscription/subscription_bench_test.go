@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"ursula/core/feed"
 	"ursula/core/stream"
@@ -48,25 +49,59 @@ func openWith(b *testing.B, subscriptions int) *feed.Feed {
 func BenchmarkClaimAndAck(b *testing.B) {
 	for _, links := range []int{1, 1000} {
 		b.Run(fmt.Sprint("links=", links), func(b *testing.B) {
-			metadata, streams := subscriptiontest.NewMetadata(), subscriptiontest.NewStreams()
-			m, err := subscription.Open(metadata, streams, subscription.Options{Sender: subscriptiontest.NewEndpoint(), Feed: streams.Feed()})
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer m.Close()
-			for i := range links {
-				streams.Create(fmt.Sprint("events/", i))
-			}
-			config := wake.Config{Type: wake.PullWake, Pattern: "events/*", WakeStream: "wake"}
-			if _, _, err := m.Create(context.Background(), "s", "", config); err != nil {
-				b.Fatal(err)
-			}
+			m, streams := openPool(b, links)
 			for b.Loop() {
 				streams.Write("events/0", "x")
 				round(b, m)
 			}
 		})
 	}
+}
+
+// A request for work that finds one changed stream. The first of every ten seconds reads all links, as a claim does.
+func BenchmarkList(b *testing.B) {
+	for _, links := range []int{1, 10_000} {
+		b.Run(fmt.Sprint("links=", links), func(b *testing.B) {
+			m, streams := openPool(b, links)
+			streams.Write("events/0", "x")
+			claim, err := m.Claim(b.Context(), "s", "worker", subscription.Terms{})
+			if err != nil {
+				b.Fatal(err)
+			}
+			r := report(claim, false)
+			r.List = true
+			var asking time.Duration
+			for b.Loop() {
+				time.Sleep(time.Second / subscription.ReportsPerSecond)
+				streams.Write("events/0", "x")
+				began := time.Now()
+				if _, err := m.Ack(b.Context(), "s", r); err != nil {
+					b.Fatal(err)
+				}
+				asking += time.Since(began)
+			}
+			b.ReportMetric(float64(asking)/float64(b.N), "ns/op")
+		})
+	}
+}
+
+// openPool returns a manager with the pull-wake subscription "s", which has so many idle links.
+func openPool(b *testing.B, links int) (*subscription.Manager, *subscriptiontest.Streams) {
+	b.Helper()
+	metadata, streams := subscriptiontest.NewMetadata(), subscriptiontest.NewStreams()
+	m, err := subscription.Open(metadata, streams, subscription.Options{Sender: subscriptiontest.NewEndpoint(), Feed: streams.Feed()})
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(m.Close)
+	for i := range links {
+		streams.Create(fmt.Sprint("events/", i))
+	}
+	config := wake.Config{Type: wake.PullWake, Pattern: "events/*", WakeStream: "wake"}
+	if _, _, err := m.Create(context.Background(), "s", "", config); err != nil {
+		b.Fatal(err)
+	}
+	return m, streams
 }
 
 func round(b *testing.B, m *subscription.Manager) {

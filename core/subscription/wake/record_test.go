@@ -127,6 +127,32 @@ func TestGoldenLinkWithSkippedBytes(t *testing.T) {
 	}
 }
 
+func TestGoldenLinkWithAnAttempt(t *testing.T) {
+	link := wake.Link{
+		Path: "events/a", Explicit: true, Stream: 12, Acked: stream.Offset{Position: 300, Incarnation: 11}, Skipped: 258,
+		CloseAcked: true, Since: 1778324210000,
+		Attempt: wake.Attempt{Count: 3, Crashes: 2, Running: true, RetryAt: 1778324214000, Error: "boom"},
+	}
+	record := link.Encode()
+	if got, want := hex.EncodeToString(record)+"\n", golden(t, "link.v4.hex"); got != want {
+		t.Errorf("record\n%swant\n%s", got, want)
+	}
+	if back, err := wake.DecodeLink("events/a", record); err != nil || back != link {
+		t.Errorf("decoded %+v, %v", back, err)
+	}
+	if _, err := wake.DecodeLink("events/a", record[:57]); !errors.Is(err, wake.ErrRecord) {
+		t.Errorf("a short record: %v", err)
+	}
+}
+
+func TestGoldenSubscriptionWithTheWorkerExtension(t *testing.T) {
+	record, err := wake.Subscription{Lease: 2000, Listed: true, Closes: true, Config: wake.Config{FromBeginning: true}}.Encode()
+	if text := string(record); err != nil || !strings.Contains(text, `"lease_ms":2000,"listed":true,"report_closes":true`) ||
+		!strings.Contains(text, `"config":{"type":"","lease_ttl_ms":0}`) {
+		t.Errorf("record %s, %v", record, err)
+	}
+}
+
 func TestDecodeRefuses(t *testing.T) {
 	for _, record := range []string{"", "{", "[]", "{}", `{"v":2}`, `{"v":3,"blocks":1}`, `{"v":1,"links":"x","acked":-1}`} {
 		if _, err := wake.DecodeSubscription([]byte(record)); !errors.Is(err, wake.ErrRecord) {
