@@ -188,7 +188,7 @@ func groups() []group {
 				func(c *Config) value { return durationOf(&c.SSEHeartbeat) }},
 			{"http-front", "parser for small HTTP/1.1 requests: fast (built in, uses less CPU) or standard (Go's net/http)",
 				func(c *Config) value { return oneOf(&c.HTTPFront, HTTPFast, HTTPStandard) }},
-			{"allow-loopback-webhooks", "allow webhooks to loopback and private addresses",
+			{"allow-loopback-webhooks", "allow webhooks to localhost and loopback addresses, also by http",
 				func(c *Config) value { return boolOf(&c.AllowLoopbackWebhooks) }},
 		}},
 		{"Limits", []key{
