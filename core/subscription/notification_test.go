@@ -3,6 +3,7 @@ package subscription_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -223,4 +224,24 @@ func TestALateRequestHasAtLeastHalfOfTheLease(t *testing.T) {
 			d.Answer(true, nil)
 		})
 	}
+}
+
+func TestTheLogHasAWebhooksErrorsAndExpiredLeases(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.Close()
+		var log strings.Builder
+		var err error
+		w.Manager, err = subscription.Open(w.metadata, w.streams, subscription.Options{
+			Sender: w.endpoint, Feed: w.feed, Log: slog.New(slog.NewTextHandler(&log, nil)),
+		})
+		w.check(err)
+		w.webhook("s", "events/*")
+		w.streams.Write("events/a", "x")
+		w.delivery().Answer(false, errEndpoint)
+		time.Sleep(12 * time.Second) // the retry gets no answer
+		w.restart(0)
+		if text := log.String(); !strings.Contains(text, errEndpoint.Error()) || !strings.Contains(text, "reason=timeout") {
+			t.Error(text)
+		}
+	})
 }

@@ -202,3 +202,10 @@ func TestGoldenSubscriptionWithAWebhookError(t *testing.T) {
 		t.Errorf("record %s, %v", text, err)
 	}
 }
+
+func TestAFailureThatAnEarlierReleaseRecordedHasNoReason(t *testing.T) {
+	s, err := wake.DecodeSubscription([]byte(golden(t, "subscription.v1.json")))
+	if err != nil || s.Failure() != wake.WebhookFailed || s.LastError.Message(s.Config.LeaseTTL) != wake.WebhookFailed.Message() {
+		t.Errorf("%+v, %v", s, err)
+	}
+}

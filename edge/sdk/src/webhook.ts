@@ -11,6 +11,7 @@ export interface WebhookNotification {
   subscriptionId: string;
   wakeId: string;
   generation: number;
+  /** The pending streams, or as many as fit into one request. Servers up to release 0.5 also list those without work. */
   streams: SubscribedStream[];
   callbackUrl: string;
   callbackToken: string;

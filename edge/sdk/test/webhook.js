@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { generateKeyPairSync, sign } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
@@ -42,6 +43,74 @@ test("a receiver handles every message in order, although it and the server fail
   await assert.rejects(builtIn.verifyWebhook(body, signature), /key is not in/);
 });
 
+// Serves the receiver of docs/use/sdk.md, as the page has it. Each read returns one message, and `tick` is the renewal's timer.
+async function manualsReceiver(t, resize, config = {}) {
+  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/sdk.md`, "utf8");
+  const [, recipe] = /```js\n(async function receive[^]*?)```/.exec(page);
+  const bucket = new Bucket(server, { bucket: fresh(), token, backoff, fetch: (url, init) => fetch(String(url).replace(/offset=/, "max_bytes=1&$&"), init) });
+  await bucket.create();
+  const [timers, reports, logged, answers] = [new Set(), [], [], []];
+  const imports = {
+    bucket, resize, console: { error: (error) => logged.push(error.message), warn: (text) => logged.push(text) },
+    setInterval: (run) => (timers.add(run), run), clearInterval: (run) => timers.delete(run),
+    fetch: async (url, init) => {
+      const response = await fetch(url, init);
+      reports.push({ ...JSON.parse(init.body), status: response.status });
+      return response;
+    },
+  };
+  const receive = new Function(...Object.keys(imports), `${recipe} return receive;`)(...Object.values(imports));
+  const receiver = createServer(async (request, response) => {
+    const { status } = await buffer(request).then((body) => receive(new Request("http://receiver/", { method: "POST", headers: request.headers, body }))).catch(() => ({ status: 500 }));
+    answers.push(status);
+    response.writeHead(status).end();
+  });
+  await once(receiver.listen(0, "127.0.0.1"), "listening");
+  t.after(() => receiver.close().closeAllConnections());
+  const [url, headers] = [`${server}/v1/buckets/${bucket.name}/stream/__ds/subscriptions/`, { Authorization: `Bearer ${token}`, "Content-Type": json }];
+  const webhook = { url: `http://127.0.0.1:${receiver.address().port}/` };
+  const subscribe = async (id) => assert.equal((await fetch(url + id, { method: "PUT", headers, body: JSON.stringify({ type: "webhook", pattern: "jobs/*", webhook, ...config }) })).status, 201);
+  const status = async (id) => (await fetch(url + id, { headers })).json();
+  const unsubscribe = (id) => fetch(url + id, { method: "DELETE", headers });
+  return { bucket, reports, logged, answers, subscribe, unsubscribe, status, timers, tick: () => Promise.all([...timers].map((run) => run())) };
+}
+
+test("the manual's receiver answers before its work, renews the lease, and handles the whole range", async (t) => {
+  const handled = [];
+  const r = await manualsReceiver(t, async (job) => {
+    await until(() => r.answers.length > 0);
+    await r.tick();
+    handled.push(job);
+  }, { lease_ttl_ms: 600_000 });
+  await r.subscribe("resizer");
+  await create("jobs/a", json, "[1,2,3]", r.bucket);
+  await until(() => r.reports.some(({ done }) => done));
+  assert.deepEqual([handled, r.answers, r.logged, r.timers.size], [[1, 2, 3], [202], [], 0]);
+  assert.deepEqual(r.reports.map(({ status, acks, done }) => `${status} ${done ? "done" : acks ? "ack" : "renewal"}`), [...Array(3).fill(["200 renewal", "200 ack"]).flat(), "200 done"]);
+  const { status, backlog } = await r.status("resizer");
+  assert.deepEqual([status, backlog.streams], ["active", 0]);
+});
+
+test("the manual's receiver repeats a job that throws, goes on with other streams, and refuses other subscriptions", async (t) => {
+  const handled = new Set();
+  let broken = true;
+  const r = await manualsReceiver(t, (job) => {
+    if (job === "bad" && broken) throw new Error("cannot resize");
+    handled.add(job);
+  }, { lease_ttl_ms: 1000 });
+  await r.subscribe("resizer");
+  await r.subscribe("other");
+  await create("jobs/a", json, '["bad","after"]', r.bucket);
+  await create("jobs/b", json, '"good"', r.bucket);
+  await until(async () => handled.has("good") && (await r.status("resizer")).failure?.reason === "lease_expired");
+  broken = false;
+  await until(() => handled.has("after"));
+  assert.deepEqual([...handled], ["good", "bad", "after"]);
+  assert.ok(r.logged.includes("cannot resize"));
+  await until(async () => (await r.status("other")).failure?.http_status === 403);
+  await r.unsubscribe("other");
+});
+
 const body = JSON.stringify({ subscription_id: "ü", streams: [{ path: "a", skipped_bytes: 7 }] });
 
 function newKey() {
@@ -71,6 +140,7 @@ test("keys are cached, downloaded again for a new one or after a failure, and ex
   const [old, next] = [newKey(), newKey()];
   const published = publisher(old);
   const verify = (key) => published.bucket.verifyWebhook(body, key.header());
+  const start = performance.now();
   await verify(old);
   assert.deepEqual([(await verify(old)).streams[0].skippedBytes, published.downloads], [7, 1]);
   published.keys = undefined;
@@ -78,6 +148,7 @@ test("keys are cached, downloaded again for a new one or after a failure, and ex
   published.keys = [next, old];
   const results = await Promise.allSettled([next, newKey(), newKey(), old].map(verify));
   assert.deepEqual([results.map((r) => r.value?.subscriptionId), published.downloads], [["ü", undefined, undefined, "ü"], 3]);
+  assert.ok(performance.now() - start > 1900, "three downloads have two pauses of a second"); // a busy machine only adds to it
   published.keys = [next];
   const later = Date.now() + 301_000;
   t.mock.method(Date, "now", () => later);
