@@ -1,43 +1,13 @@
 // Bucket.work, against one node that the tests may kill: see integration/client/sdksubscriptions_test.go.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { Bucket } from "@ursula/sdk";
 import { backoff, bucket, create, fresh, json, killNode, server, token, until } from "./setup.js";
+import { aborted, acknowledged, append, call, cursors, range, start, subscribe, trim } from "./worker-setup.js";
 
 const reportsSkips = !process.env.URSULA_TEST_FOURTH_RELEASE;
-const range = (count, from = 0) => Array.from({ length: count }, (_, n) => from + n);
-const aborted = (signal) => signal.aborted || once(signal, "abort");
-const configOf = (id) => ({ pattern: `${id}/*`, wakeStream: `${id}-wakes` });
-const append = (stream, value) => stream.append(JSON.stringify(value), { contentType: json });
-
-const call = (method, path, body, root = "/v1/stream") =>
-  fetch(`${server}${root}/${path}`, { method, headers: { Authorization: `Bearer ${token}`, "Content-Type": json }, body: JSON.stringify(body) });
-const cursors = async (id) => Object.fromEntries((await (await call("GET", `__ds/subscriptions/${id}`)).json()).streams.map((s) => [s.path, s.acked_offset]));
-const acknowledged = (id, name) => until(async () => (await cursors(id))[name] === (await bucket.stream(name).head()).offset);
-
-// Creates a subscription ahead of its workers, so that a test can prepare their first claim.
-async function subscribe(leaseMs) {
-  const id = fresh();
-  await create(`${id}-wakes`, json);
-  const response = await call("PUT", `__ds/subscriptions/${id}`, { type: "pull-wake", pattern: `${id}/*`, wake_stream: `${id}-wakes`, lease_ttl_ms: leaseMs });
-  assert.equal(response.status, 201);
-  return id;
-}
-
-// Starts a worker that records its batches after the handler, and its errors.
-function start(t, id, { handler, fetch, from = new Bucket(server, { token, backoff, fetch }), ...options } = {}) {
-  const [stop, batches, errors] = [new AbortController(), [], []];
-  const done = from.work(id, { ...configOf(id), signal: stop.signal, onError: (error, name) => errors.push({ error, name }), ...options }, async (work) => {
-    await handler?.(work);
-    batches.push(work);
-  });
-  const worker = { batches, errors, done, stop: () => (stop.abort(), done), messages: (name) => batches.flatMap((b) => (b.name === name ? b.messages : [])) };
-  t.after(() => worker.stop().catch(() => undefined));
-  return worker;
-}
 
 test("a worker creates its subscription in a bucket, and handles JSON and bytes", async (t) => {
   const [id, from] = [fresh(), new Bucket(server, { bucket: fresh(), token, backoff })];
@@ -193,11 +163,6 @@ test("a wake stream may be trimmed or deleted, but not closed", async (t) => {
   await Promise.all([assert.rejects(worker.done, /is closed/), wakes.handle().close()]);
 });
 
-async function trim(stream, offset) {
-  await stream.publishSnapshot(offset, "state");
-  await stream.trim(offset);
-}
-
 test("the handler learns of a trim before or after the claim, also if no message is left", async (t) => {
   const id = await subscribe();
   const streams = {};
@@ -233,18 +198,19 @@ test("streams that are deleted or unlinked during a claim cost no other its ack"
   await create(`${id}-named`, json);
   await call("POST", `__ds/subscriptions/${id}/streams`, { streams: [`${id}-named`] });
   await append(bucket.stream(`${id}-named`), 1);
-  let cancelled; // a renewal may learn of the removal before the handler returns
+  let listed = false; // once a lease has listed its streams, the server ignores an outdated ack
   const worker = start(t, id, {
     concurrency: 1,
-    async handler({ name, signal }) {
+    fetch: (url, init) => ((listed ||= String(url).endsWith("/ack") && JSON.parse(init.body).list === true), fetch(url, init)),
+    async handler({ name }) {
       if (name === names[0]) await call("DELETE", names[0]), await call("DELETE", names[1]);
-      if (name === `${id}-named`) await call("DELETE", `__ds/subscriptions/${id}/streams/${name}`), (cancelled = signal.aborted);
+      if (name === `${id}-named`) await call("DELETE", `__ds/subscriptions/${id}/streams/${name}`);
     },
   });
   for (const name of names.slice(2)) await acknowledged(id, name);
   await worker.stop();
   assert.deepEqual(names.map((name) => worker.messages(name).length), [1, 0, 1, 1, 1, 1]);
-  assert.deepEqual(worker.errors.map(({ error, name }) => [error.code, name]), cancelled ? [] : [["invalid-offset", `${id}-named`]]);
+  assert.deepEqual(worker.errors.map(({ error, name }) => [error.code, name]), listed && worker.errors.length === 0 ? [] : [["invalid-offset", `${id}-named`]]);
 });
 
 test("two workers handle 2,000 streams once each, a bounded number at a time", async (t) => {
@@ -272,4 +238,14 @@ test("a refusal, a deleted subscription, or an onError that throws ends the call
   await create(`${id}/a`, json, "1");
   await assert.rejects(start(t, id, { leaseMs: 1000, handler: () => assert.fail("broken"), onError: (error) => Promise.reject(error) }).done, /broken/);
   await assert.rejects(start(t, id, { leaseMs: 1000, handler: () => call("DELETE", `__ds/subscriptions/${id}`) }).done, { code: "subscription-not-found" });
+});
+
+test("a server without the worker extension keeps the waiting jobs, and onError says which options it ignores", async (t) => {
+  const [id, other] = [await subscribe(), fresh()];
+  for (const name of [id, other]) await create(`${name}/a`, json, "1");
+  const [worker, late] = [start(t, id, { leaseMs: 60_000, batch: false, handler: ({ attempt }) => assert.equal(attempt, 2) }), start(t, other, { start: "beginning" })];
+  await acknowledged(id, `${id}/a`);
+  await late.done.ready;
+  const ignored = [worker, late].map(({ errors }) => errors.filter(({ error }) => /release 0\.5/.test(error.message)).length);
+  assert.deepEqual([worker.messages(`${id}/a`), ignored], [[1], reportsSkips ? [0, 0] : [1, 1]]);
 });

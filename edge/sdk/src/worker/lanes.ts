@@ -10,7 +10,7 @@ import type { Work, WorkOptions } from "./options.js";
 import { type Cursor, Queue } from "./queue.js";
 import { pastTrim, readWork } from "./read.js";
 import type { Failure } from "./subscribe.js";
-import { isWakeEvent } from "./wakes.js";
+import { withoutWakes } from "./wakes.js";
 
 /** What the lanes need from their worker. */
 export interface Context<T> {
@@ -178,7 +178,7 @@ export class Lanes<T> {
     return this.#hasNews(batch, cursor) ? batch : undefined;
   }
 
-  #hasNews({ messages, bytes, closed }: Batch, { skippedBytes }: Cursor): boolean {
+  #hasNews({ messages, bytes, closed }: Batch, { skippedBytes }: { skippedBytes: number }): boolean {
     return messages.length + bytes.length + skippedBytes > 0 || (closed && this.context.options.reportClose === true);
   }
 
@@ -190,10 +190,10 @@ export class Lanes<T> {
     if (lease.extended || lease.acks.has(name)) await abortable(lease.flush(), signal);
     while (lease.held() && lease.aged()) await abortable(lease.flush(), signal);
     signal.throwIfAborted();
-    const messages = this.context.options.streams?.includes(name) ? batch.messages : batch.messages.filter((message) => !isWakeEvent(message));
-    if (messages.length < batch.messages.length) term.keepUntil = now() + afterWakeEventMs;
-    const work = { ...batch, messages: messages as T[], name, skippedBytes, attempt: cursor.attempts.count, signal };
-    if (!this.#hasNews(work, cursor)) return;
+    const all = { ...batch, name, skippedBytes, attempt: cursor.attempts.count, signal } as Work<T>;
+    const work = this.context.options.streams?.includes(name) ? all : withoutWakes(all);
+    if (work !== all) term.keepUntil = now() + afterWakeEventMs;
+    if (!this.#hasNews(work, work)) return;
     turn.called = true;
     await this.context.handler(work);
     signal.throwIfAborted(); // an aborted handler may have returned early

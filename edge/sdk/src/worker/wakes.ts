@@ -3,6 +3,10 @@ import { hasCode, hasStatus, UrsulaError } from "../errors.js";
 import { isJson, json } from "../media.js";
 import type { Stream } from "../stream.js";
 import { withQuery } from "../urls.js";
+import type { Work } from "./options.js";
+
+/** A worker's default wake stream has this name, followed by the subscription's id. */
+export const wakeStreamPrefix = "wakes-";
 
 /** Creates a wake stream if it is missing, and refuses one that can take no events. An existing one needs no permission to create. */
 export async function ensureWakeStream(stream: Stream, signal: AbortSignal): Promise<void> {
@@ -32,8 +36,14 @@ export async function followWakes(connection: Connection, url: string, id: strin
   }
 }
 
-/** Reports whether a message is a wake event, of any subscription. */
-export function isWakeEvent(message: unknown): boolean {
+/** Removes the wake events of any subscription, and the trims of a worker's own wake stream. If there are none, it returns `work` itself. */
+export function withoutWakes<T>(work: Work<T>): Work<T> {
+  const messages = work.messages.filter((message) => !isWakeEvent(message));
+  const skippedBytes = work.name.startsWith(wakeStreamPrefix) && messages.length + work.bytes.length === 0 ? 0 : work.skippedBytes;
+  return messages.length === work.messages.length && skippedBytes === work.skippedBytes ? work : { ...work, messages, skippedBytes };
+}
+
+function isWakeEvent(message: unknown): boolean {
   return (message as { type?: unknown } | null)?.type === "wake" && Object.keys(message as object).sort().join() === "generation,stream,subscription_id,ts,type";
 }
 

@@ -11,7 +11,7 @@ import { Lanes } from "./lanes.js";
 import { type Claim, releaseMs } from "./lease.js";
 import { checkOptions, type Work, type WorkOptions } from "./options.js";
 import { type Failure, readSubscription, subscribe } from "./subscribe.js";
-import { ensureWakeStream, followWakes, trimEvery, trimWakes } from "./wakes.js";
+import { ensureWakeStream, followWakes, trimEvery, trimWakes, wakeStreamPrefix } from "./wakes.js";
 
 /** The longest time between two claims. A wake may be lost, or the wake stream may have no room for it. */
 const pollMs = 30_000;
@@ -43,7 +43,7 @@ export class Worker<T> {
 
   /** `root` is the URL of the bucket's root. */
   constructor(client: Client, root: string, private readonly id: string, options: WorkOptions, handler: (work: Work<T>) => unknown) {
-    const { wakeStream = `wakes-${id}`, concurrency = 8, leaseMs = defaultLeaseMs, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
+    const { wakeStream = wakeStreamPrefix + id, concurrency = 8, leaseMs = defaultLeaseMs, worker = `sdk-${Math.random().toString(36).slice(2, 10)}` } = options;
     checkOptions(options);
     if (typeof handler !== "function") throw new TypeError("the handler is a function");
     if (!/^(?!\.\.?$)[^/]+$/.test(id)) throw new TypeError(`no subscription can have the id ${JSON.stringify(id)}`);

@@ -1,0 +1,352 @@
+// The sentences of docs/use/workers.md and docs/reference/sdk.md that worker.js does not test. They need the worker extension.
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+import { Bucket } from "@ursula/sdk";
+import { writeAnswer } from "@ursula/sdk/ai";
+import { backoff, bucket, create, fresh, json, server, token, until } from "./setup.js";
+import { aborted, acknowledged, append, call, range, start, status, subscribe, trim } from "./worker-setup.js";
+
+const text = "text/plain";
+const decode = ({ bytes }) => new TextDecoder().decode(bytes);
+const attemptOf = async (id, name) => (await status(id)).streams.find(({ path }) => path === name)?.attempt;
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+
+// Returns a fetch that keeps the bodies of a worker's acks, and counts its claims.
+function recorder() {
+  const record = (url, init) => {
+    if (String(url).endsWith("/ack")) record.acks.push(JSON.parse(init.body));
+    if (String(url).endsWith("/claim")) record.claims++;
+    return fetch(url, init);
+  };
+  return Object.assign(record, { acks: [], claims: 0, lists: () => record.acks.filter(({ list }) => list).length });
+}
+
+// Runs a JavaScript block of the manual with these variables.
+function runBlock(number, variables) {
+  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/workers.md`, "utf8");
+  const code = [...page.matchAll(/```js\n(.*?)```/gs)][number][1].replace(/^import .*$/m, "");
+  return new runBlock.Async(...Object.keys(variables), `${code}\nreturn typeof processor === "undefined" ? undefined : processor;`)(...Object.values(variables));
+}
+runBlock.Async = (async () => undefined).constructor;
+
+test("the manual's worker handles earlier jobs, never yields, and gives up on a bad one", async () => {
+  const [from, stop, done] = [new Bucket(server, { bucket: fresh(), token, backoff }), new AbortController(), []];
+  await from.create();
+  await create("jobs/1", json, JSON.stringify([1, "bad", 2]), from);
+  const errors = [];
+  await runBlock(0, {
+    bucket: from, signal: stop.signal, onError: (error) => errors.push(error.message), giveUp: (name, job) => done.push([name, job]),
+    resize(job) {
+      if (job === "bad") throw new Error("bad");
+      if (done.push(job) === 3) stop.abort();
+    },
+  });
+  assert.deepEqual([done, errors], [[1, ["jobs/1", "bad"], 2], Array(5).fill("bad")]);
+  assert.equal((await (await call("GET", "__ds/subscriptions/resizer", undefined, `/v1/buckets/${from.name}/stream`)).json()).backlog.streams, 0);
+});
+
+test("the manual's job of a queue writes an answer for each attempt", async () => {
+  const id = fresh();
+  const processor = await runBlock(1, { bucket, writeAnswer, model: (delta) => ReadableStream.from([{ type: "text-delta", id: "t", delta }]) });
+  for (const attemptsStarted of [1, 2]) {
+    await processor({ id, attemptsStarted, data: "hello" });
+    const { messages } = await bucket.stream(`answers/${id}-${attemptsStarted}`).bootstrap();
+    assert.equal(messages.filter(({ delta }) => delta === "hello").length, 1);
+  }
+});
+
+test("a free lane takes new work at the holder's next lists, and the other worker stands by", async (t) => {
+  const [id, fetch] = [await subscribe(), recorder()];
+  await create(`${id}/slow`, json, "0");
+  const known = await create(`${id}/known`, json);
+  let began;
+  const holder = start(t, id, { fetch, handler: ({ name, signal }) => name.endsWith("slow") && ((began = true), aborted(signal)) });
+  await until(() => began);
+  const standby = start(t, id);
+  await create(`${id}/new`, json, "1");
+  await append(known, 2);
+  await until(() => holder.batches.length === 2);
+  assert.deepEqual([holder.batches.flatMap((b) => b.messages).sort(), fetch.claims, standby.batches], [[1, 2], 1, []]);
+});
+
+test("a worker runs eight streams at once, and streams with a backlog take turns", async (t) => {
+  const id = await subscribe();
+  for (const n of range(9)) await create(`${id}/${n}`, json, "[0, 1, 2]");
+  let running = 0;
+  const wide = start(t, id, { handler: ({ signal }) => (running++, aborted(signal)) });
+  await until(async () => (await status(id)).streams.filter(({ attempt }) => attempt?.running).length === 8 && running === 8);
+  await wide.stop();
+  assert.equal(running, 8);
+  const narrow = start(t, id, { concurrency: 1, batch: false });
+  await until(() => narrow.batches.length === 27);
+  const order = narrow.batches.map(({ name }) => name);
+  assert.ok(order.slice(0, 18).every((name, n) => name !== order[n + 1]), order.join());
+  for (const n of range(9)) assert.deepEqual(narrow.messages(`${id}/${n}`), [0, 1, 2]);
+});
+
+test("a stop repeats no finished message, and a handler may finish within graceMs", async (t) => {
+  const id = await subscribe();
+  await create(`${id}/a`, json, JSON.stringify(range(60)));
+  const first = start(t, id, { batch: false, handler: ({ messages }) => void (messages[0] === 20 && first.stop()) });
+  await first.done;
+  const second = start(t, id, { batch: false, graceMs: 600_000, handler: ({ messages, signal }) => (messages[0] === 40 && second.stop(), signal.throwIfAborted()) });
+  await second.done;
+  const third = start(t, id, { batch: false, graceMs: 50, handler: ({ signal }) => (third.stop(), assert.ok(!signal.aborted), aborted(signal)) });
+  await third.done;
+  const last = start(t, id);
+  await acknowledged(id, `${id}/a`);
+  assert.deepEqual([first, second, third, last].map((worker) => worker.messages(`${id}/a`)), [range(21), range(21, 20), [41], range(19, 41)]);
+  assert.deepEqual([second.batches[0].attempt, second.batches[1].attempt, last.batches[0].attempt], [2, 1, 2]);
+});
+
+test("a worker keeps the lease during its grace", async (t) => {
+  const [id, fetch] = [await subscribe(), recorder()];
+  await create(`${id}/a`, json, "1");
+  let refusal;
+  const worker = start(t, id, {
+    fetch, graceMs: 600_000,
+    async handler() {
+      worker.stop();
+      await create(`${id}/b`, json, "2");
+      const sent = fetch.acks.length;
+      await until(() => fetch.acks.length > sent + 1);
+      refusal = (await (await call("POST", `__ds/subscriptions/${id}/claim`, { worker: "other" })).json()).code;
+    },
+  });
+  await worker.done;
+  assert.deepEqual([refusal, worker.batches.map((b) => b.name)], ["already-claimed", [`${id}/a`]]);
+});
+
+test("a batch that blocks the process for longer than the lease is not repeated", async (t) => {
+  const id = await subscribe(1000);
+  await create(`${id}/a`, json, "[1, 2]");
+  const worker = start(t, id, { leaseMs: 1000, handler: () => void block(1100) });
+  await acknowledged(id, `${id}/a`);
+  assert.deepEqual(worker.messages(`${id}/a`), [1, 2]);
+});
+
+test("a handler that outlasts a lost lease keeps only its lane and its stream", async (t) => {
+  const id = await subscribe();
+  await create(`${id}/a`, json, "1");
+  let [calls, release, lost] = [0, false, false];
+  const worker = start(t, id, {
+    handler: ({ name, signal }) => name.endsWith("/a") && ++calls === 1 && until(() => (lost ||= signal.aborted) && release),
+    fetch: async (url, init) => (String(url).endsWith("/ack") && calls === 1 && worker.errors.length === 0 && (await fetch(String(url).replace(/ack$/, "release"), init)), fetch(url, init)),
+  });
+  await until(() => lost);
+  await create(`${id}/b`, json, "2");
+  await acknowledged(id, `${id}/b`);
+  assert.equal(calls, 1);
+  release = true;
+  await acknowledged(id, `${id}/a`);
+  assert.equal(worker.batches.at(-1).attempt, 2);
+});
+
+test("attempts and pauses are shared by all workers, and the status shows them", async (t) => {
+  const [id, calls] = [await subscribe(), []];
+  await create(`${id}/bad`, json, "0");
+  const handler = ({ attempt }) => {
+    calls.push({ attempt, at: performance.now() });
+    throw new Error("x".repeat(1000));
+  };
+  const first = start(t, id, { handler });
+  await until(() => calls.length >= 3);
+  await first.stop();
+  const others = range(4).map(() => start(t, id, { handler }));
+  await until(() => calls.length >= 5);
+  await Promise.all(others.map((worker) => worker.stop()));
+  assert.deepEqual(calls.map(({ attempt }) => attempt), range(calls.length, 1));
+  for (const n of range(4)) assert.ok(calls[n + 1].at - calls[n].at >= 90 * 2 ** n, `pause ${n}`);
+  const { count, error } = await attemptOf(id, `${id}/bad`);
+  assert.deepEqual([count, error], [calls.length, "x".repeat(256)]);
+});
+
+test("a job that kills the process interrupts another at most twice, and is given up", async (t) => {
+  const [id, calls] = [await subscribe(1000), []];
+  for (const job of ["fatal", "long"]) await create(`${id}/${job}`, json, JSON.stringify(job));
+  let [child, over] = [];
+  const supervisor = (async () => {
+    while (!over) {
+      child = spawn(process.execPath, ["worker-fatal.js", id], { stdio: ["pipe", "pipe", "inherit"] });
+      createInterface(child.stdout).on("line", (line) => calls.push(JSON.parse(line)));
+      await once(child, "close");
+    }
+  })();
+  const end = () => ((over = true), child.kill("SIGKILL"), supervisor);
+  t.after(end);
+  for (const job of ["fatal", "long"]) await acknowledged(id, `${id}/${job}`);
+  await end();
+  const last = (job) => calls.findLast(([name]) => name === job)[1];
+  assert.ok(last("fatal") >= 4 && last("long") >= 3 && calls.filter(([job]) => job === "long").length <= 3, JSON.stringify(calls));
+});
+
+test("a stream that cannot be read is retried, and that is no attempt", async (t) => {
+  const id = await subscribe();
+  await create(`${id}/a`, json, "1");
+  const worker = start(t, id, { fetch: (url, init) => (String(url).includes("max_bytes") && worker.errors.length < 3 ? Promise.reject(new TypeError("down")) : fetch(url, init)) });
+  await acknowledged(id, `${id}/a`);
+  assert.deepEqual([worker.batches[0].attempt, worker.errors.map(({ name }) => name)], [1, Array(3).fill(`${id}/a`)]);
+});
+
+test("a new subscription starts at the tail, with a warning, or at the beginning; ready says when", async (t) => {
+  const warn = t.mock.method(console, "warn", () => undefined);
+  for (const [option, expected, warnings] of [["tail", [2], 0], ["beginning", [1, 2], 0], [undefined, [2], 1]]) {
+    const id = fresh();
+    const stream = await create(`${id}/a`, json, "1");
+    const worker = start(t, id, { start: option });
+    await worker.done.ready;
+    await append(stream, 2);
+    await acknowledged(id, `${id}/a`);
+    assert.deepEqual([worker.messages(`${id}/a`), warn.mock.callCount()], [expected, warnings]);
+  }
+  const refused = start(t, fresh(), { from: new Bucket(server, { token: "wrong" }) });
+  await Promise.all([refused.done, refused.done.ready].map((promise) => assert.rejects(promise, { status: 401 })));
+  assert.deepEqual(refused.errors.map(({ error }) => error.status), [401]);
+  await assert.rejects(start(t, fresh(), { signal: AbortSignal.abort() }).done.ready, /stopped/);
+  for (const options of [{ start: "now" }, { batch: 1 }, { graceMs: -1 }, { graceMs: "5" }, { reportClose: "yes" }]) await assert.rejects(start(t, fresh(), options).done, TypeError);
+});
+
+test("what a fork inherits is not handled", async (t) => {
+  const id = fresh();
+  await create(`${id}-source`, json, "1");
+  await fetch(`${server}/v1/stream/${id}/fork`, { method: "PUT", headers: { Authorization: `Bearer ${token}`, "Stream-Forked-From": `/v1/stream/${id}-source` } });
+  await append(bucket.stream(`${id}/fork`), 2);
+  const worker = start(t, id, { start: "beginning" });
+  await until(() => worker.batches.length > 0);
+  assert.deepEqual(worker.messages(`${id}/fork`), [2]);
+});
+
+test("another leaseMs is used and keeps the waiting jobs, and another pattern names a safe way", async (t) => {
+  const id = await subscribe(5000);
+  await create(`${id}/a`, json, "1");
+  const leases = [];
+  const worker = start(t, id, {
+    leaseMs: 120_000,
+    async fetch(url, init) {
+      const response = await fetch(url, init);
+      if (String(url).endsWith("/claim") && response.ok) leases.push((await response.clone().json()).lease_ttl_ms);
+      return response;
+    },
+  });
+  await acknowledged(id, `${id}/a`);
+  assert.deepEqual([worker.messages(`${id}/a`), leases, worker.errors], [[1], [120_000], []]);
+  await assert.rejects(start(t, id, { pattern: "other/*" }).done, { code: "subscription-already-exists", message: /another id/ });
+});
+
+test("text and NDJSON arrive in whole lines, also long ones and one at a time", async (t) => {
+  const lines = [...range(5000).map((n) => `{"n":${n},"t":"äöü ${"x".repeat(n % 31)}"}\n`), `"${"y".repeat(200_000)}"\n`, "1\n"];
+  const id = await subscribe();
+  for (const [n, type] of [text, "application/x-ndjson"].entries()) await create(`${id}/${n}`, type, lines.join(""));
+  const worker = start(t, id);
+  for (const n of range(2)) await acknowledged(id, `${id}/${n}`);
+  await worker.stop();
+  for (const n of range(2)) {
+    const batches = worker.batches.filter(({ name }) => name === `${id}/${n}`);
+    assert.equal(batches.map(decode).join(""), lines.join(""));
+    assert.ok(batches.every((batch) => decode(batch).endsWith("\n") && (batch.bytes.length <= 65_536 || decode(batch) === lines.at(-2))));
+  }
+  const few = ["ä\n", "\n", ...lines.slice(-4), "no newline"];
+  await create(`${id}/few`, text, few.join(""));
+  await create(`${id}/binary`, "application/octet-stream", "a\nb\n");
+  const single = start(t, id, { batch: false });
+  for (const name of ["few", "binary"]) await acknowledged(id, `${id}/${name}`);
+  assert.deepEqual(["few", "binary"].map((name) => single.batches.filter((b) => b.name === `${id}/${name}`).map(decode)), [few, ["a\nb\n"]]);
+});
+
+test("reportClose gives each closed stream one last call, also after a stop", async (t) => {
+  const id = await subscribe();
+  const closes = (worker) => worker.batches.filter(({ closed }) => closed).map(({ name, messages }) => [name.split("/")[1], messages]).sort();
+  const streams = {};
+  for (const name of ["later", "stopped", "plain"]) streams[name] = await create(`${id}/${name}`, json, "1");
+  const first = start(t, id, { reportClose: true });
+  for (const name in streams) await acknowledged(id, `${id}/${name}`);
+  await streams.later.handle().close();
+  await (await create(`${id}/empty`, json)).handle().close();
+  await (await create(`${id}/together`, json)).append("2", { contentType: json, close: true });
+  await until(() => closes(first).length === 3);
+  await first.stop();
+  await streams.stopped.handle().close();
+  const second = start(t, id, { reportClose: true });
+  await until(() => closes(second).length > 0);
+  await second.stop();
+  assert.deepEqual([closes(first), closes(second)], [[["empty", []], ["later", []], ["together", [2]]], [["stopped", []]]]);
+
+  const plain = start(t, id);
+  await streams.plain.handle().close();
+  await create(`${id}/last`, json, "3");
+  await acknowledged(id, `${id}/last`);
+  assert.deepEqual(plain.batches.map(({ messages }) => messages), [[3]]);
+});
+
+test("deleting, replacing or expiring a stream aborts its handler, also when no lane is free", async (t) => {
+  const id = await subscribe();
+  const [began, ended] = [[], []];
+  const worker = start(t, id, { concurrency: 3, handler: async ({ messages: [job], signal }) => job !== "new" && (began.push(job), await aborted(signal), ended.push(job)) });
+  for (const name of ["deleted", "replaced"]) await create(`${id}/${name}`, json, JSON.stringify(name));
+  while (!began.includes("expired")) { // a slow machine may let it expire before its turn
+    const stream = bucket.stream(`${id}/expired`);
+    await stream.handle().create({ contentType: json, body: '"expired"', expiresAt: new Date(Date.now() + 2000).toISOString() });
+    await until(async () => began.includes("expired") || !(await call("HEAD", `${id}/expired`)).ok);
+  }
+  await until(() => began.length === 3);
+  for (const name of ["deleted", "replaced"]) await call("DELETE", `${id}/${name}`);
+  await create(`${id}/replaced`, json, '"new"');
+  await until(() => ended.length === 3 && worker.messages(`${id}/replaced`).includes("new"));
+  assert.deepEqual([worker.batches.at(-1).attempt, worker.errors], [1, []]);
+});
+
+test("a trim during a long lease is reported in skippedBytes", async (t) => {
+  const id = await subscribe();
+  await create(`${id}/slow`, json, "0");
+  let began;
+  const worker = start(t, id, { handler: ({ name, signal, skippedBytes }) => (name.endsWith("slow") ? aborted(signal) : ((began = true), assert.ok(skippedBytes > 0))) });
+  const stream = await create(`${id}/text`, text, "lost\n");
+  await until(() => began);
+  const { offset } = await stream.head();
+  await stream.append("kept\n", { contentType: text });
+  await trim(stream, offset);
+  await until(() => worker.batches.length > 0);
+  assert.deepEqual([worker.batches[0].skippedBytes, decode(worker.batches[0])], [5, "kept\n"]);
+});
+
+test("handlers get no wake events unless they name their stream, and subscriptions of all streams come to rest", async (t) => {
+  const from = new Bucket(server, { bucket: fresh(), token, backoff });
+  await from.create();
+  const stateOf = async (id) => (await call("GET", `__ds/subscriptions/${id}`, undefined, `/v1/buckets/${from.name}/stream`)).json();
+  const workers = ["a", "b"].map((id) => start(t, id, { from, pattern: "**", wakeStream: id === "a" ? "events" : undefined, start: "tail" }));
+  const named = start(t, "c", { from, pattern: undefined, streams: ["events"], wakeStream: undefined, start: "beginning" });
+  for (const worker of [...workers, named]) await worker.done.ready;
+  await create("job", json, '{"type":"wake"}', from);
+  await until(() => workers.every((worker) => worker.messages("job").length > 0) && named.batches.some(({ messages }) => messages[0]?.subscription_id === "a"));
+  await named.stop();
+  await until(async () => (await Promise.all(["a", "b"].map(stateOf))).every(({ holder, backlog }) => !holder && backlog.streams === 0));
+  for (const worker of workers) assert.deepEqual([worker.batches.map(({ messages }) => messages), worker.errors], [[[{ type: "wake" }]], []]);
+});
+
+test("onError hears of a subscription that cannot wake, and of its deletion", async (t) => {
+  const id = await subscribe(1000);
+  let idle = false;
+  // The worker sees no deletion of its wake stream, and finds no work, as if it were at its limit of streams.
+  const worker = start(t, id, {
+    leaseMs: 1000,
+    async fetch(url, init) {
+      if (String(url).includes("live=sse")) return aborted(init.signal).then(() => init.signal.throwIfAborted());
+      if (idle && String(url).endsWith("/claim")) return Response.json({ code: "no-pending-work" }, { status: 409, headers: { "Content-Type": "application/problem+json" } });
+      return fetch(url, init);
+    },
+  });
+  await worker.done.ready;
+  idle = true;
+  await call("DELETE", `${id}-wakes`);
+  await until(async () => (await create(`${id}/${fresh()}`, json, "1"), (await status(id)).failure));
+  await until(() => worker.errors.length > 0);
+  assert.equal(worker.errors[0].error.code, "wake_stream_missing");
+  await call("DELETE", `__ds/subscriptions/${id}`);
+  idle = false;
+  await assert.rejects(worker.done, { code: "subscription-not-found" });
+  assert.equal(worker.errors.at(-1).error.code, "subscription-not-found");
+});
