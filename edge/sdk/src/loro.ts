@@ -38,15 +38,9 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
       if (doc.getPendingTxnLength() > 0) doc.commit();
       return rangesOf(doc.oplogVersion());
     },
-    export(ranges) {
-      if (doc.isShallow() && ranges.overlaps(rangesOf(doc.shallowSinceVV()))) return doc.export({ mode: "snapshot" });
-      // One span for each peer: Loro 1.8 panics at more.
-      const spans = Array.from(ranges.authors, ([peer, counters]) => ({ id: { peer: peer as PeerID, counter: hull(counters)[0] }, len: hull(counters)[1] - hull(counters)[0] }));
-      return doc.export({ mode: "updates-in-range", spans });
-    },
+    export: (ranges) => exportRanges(doc, ranges),
     inspect: (update) => inspect(new Doc(), update),
-    uncommitted: () => doc.getPendingTxnLength() > 0,
-    peek: () => rangesOf(doc.oplogVersion()),
+    unobserved: { uncommitted: () => doc.getPendingTxnLength() > 0, count: () => doc.opCount(), version: () => rangesOf(doc.oplogVersion()) },
     replica: () => replicaOf(new Doc()),
     observe(edited, changed) {
       let count = doc.opCount();
@@ -83,6 +77,13 @@ function rangesOf(version: VersionVector): Ranges {
   return ranges;
 }
 
+function exportRanges(doc: LoroDoc, ranges: Ranges): Uint8Array {
+  if (doc.isShallow() && ranges.overlaps(rangesOf(doc.shallowSinceVV()))) return doc.export({ mode: "snapshot" });
+  // One span for each peer: Loro 1.8 panics at more.
+  const spans = Array.from(ranges.authors, ([peer, counters]) => ({ id: { peer: peer as PeerID, counter: hull(counters)[0] }, len: hull(counters)[1] - hull(counters)[0] }));
+  return doc.export({ mode: "updates-in-range", spans });
+}
+
 function imported(...spans: ImportStatus["pending"][]): Ranges {
   const ranges = new Ranges();
   for (const each of spans) for (const [peer, { start, end }] of each ?? []) ranges.add(peer, start, end);
@@ -112,6 +113,14 @@ function replicaOf(doc: LoroDoc): Replica {
       return imported(success, pending);
     },
     version: () => rangesOf(doc.oplogVersion()),
+    export(ranges) {
+      const version = doc.oplogVersion();
+      const [applied, rest] = ranges.split((peer) => version.get(peer as PeerID) ?? 0);
+      version.free();
+      const whole = applied.size >= doc.opCount(); // a snapshot needs no decoding of the history
+      const others = rest.empty ? [] : waiting.filter((each) => each.ranges.overlaps(rest)).map(({ update }) => update);
+      return applied.empty ? others : [whole ? doc.export({ mode: "snapshot" }) : exportRanges(doc, applied), ...others];
+    },
     encode: () => doc.export({ mode: "snapshot" }),
     waiting() {
       const version = rangesOf(doc.oplogVersion());

@@ -5,7 +5,7 @@ import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
-import { contentsOf, exportRanges, versionOf, type Yjs } from "./yjsranges.js";
+import { contentsOf, exportRanges, exportReceived, versionOf, type Yjs } from "./yjsranges.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
 
 export interface YjsOptions extends ProviderOptions {
@@ -73,6 +73,7 @@ function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
       return ranges;
     },
     version: () => versionOf(Y, doc),
+    export: (ranges) => [exportReceived(Y, doc, ranges)],
     encode: () => Y.encodeStateAsUpdate(doc),
     waiting: () => [], // an encoded state includes them
   };

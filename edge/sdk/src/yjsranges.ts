@@ -46,6 +46,13 @@ export function exportRanges(Y: Yjs, { store }: Y.Doc, ranges: Ranges): Uint8Arr
   return encoder.toUint8Array();
 }
 
+/** Is `exportRanges` for operations that may still wait for others. */
+export function exportReceived(Y: Yjs, doc: Y.Doc, ranges: Ranges): Uint8Array {
+  const [applied, rest] = ranges.split((author) => (author.startsWith("-") ? Infinity : Y.getState(doc.store, Number(author))));
+  const [update, waiting] = [exportRanges(Y, doc, applied), doc.store.pendingStructs?.update];
+  return waiting && !rest.empty ? Y.mergeUpdates([update, Y.convertUpdateFormatV2ToV1(waiting)]) : update;
+}
+
 /** Returns 1 if the clock is inside a surrogate pair, whose halves Yjs would replace with U+FFFD, and otherwise 0. */
 function splitsPair(Y: Yjs, structs: (Y.Item | Y.GC)[], clock: number): number {
   const struct = clock > 0 ? structs[Y.findIndexSS(structs, clock - 1)] : undefined;

@@ -25,10 +25,14 @@ export interface Local {
    * Both only make the provider act sooner. Returns a function that ends the calls.
    */
   observe(edited: (update: Uint8Array) => void, changed: () => void): () => void;
-  /** Reports whether there are edits that `version` would commit. */
-  uncommitted?(): boolean;
-  /** Returns the version without committing. Only for a document that can gain operations without an event. */
-  peek?(): Ranges;
+  /** Only for a document that can gain operations without an event. None of these commits. */
+  readonly unobserved?: {
+    /** Reports whether there are edits that a commit would add. */
+    uncommitted(): boolean;
+    /** Returns the number of operations. */
+    count(): number;
+    version(): Ranges;
+  };
   /** Returns an error if the document has content that is outside its version, and does not sync. */
   flaw?(): Error | undefined;
   /** Returns an empty document of the same kind. */
@@ -40,6 +44,8 @@ export interface Replica {
   /** Returns at least those operations of the update that are new. Throws if the bytes are no update. */
   apply(update: Uint8Array): Ranges;
   version(): Ranges;
+  /** Returns an update with at least those of the operations that it has. Further ones follow only for operations that wait for others. */
+  export(ranges: Ranges): Uint8Array[];
   /** Returns the state as an update. */
   encode(): Uint8Array;
   /** Returns the updates that `encode` leaves out, because they wait for others. */

@@ -1,9 +1,7 @@
 import type { Pending } from "../storage.js";
 import type { Ledger } from "./ledger.js";
 import { newProducerId } from "./outbox.js";
-
-/** More updates than this are stored as one, the whole mirror. */
-const maxUpdates = 200;
+import { Ranges } from "./ranges.js";
 
 const receivedMark = "~";
 
@@ -11,14 +9,13 @@ const receivedMark = "~";
 export const wasReceived = ({ producer }: Pending): boolean => producer.includes(receivedMark);
 
 /**
- * The updates of the stream that the stored state lacks. Local edits may depend on them, and would be invisible after a reload
- * without them. So they are stored before the next edit, as pending updates, and a client that only reads never stores them.
+ * The operations of the stream that the storage lacks. Local edits may depend on them, and would be invisible after a reload
+ * without them. So they are stored before the next edit, as one pending update, and a client that only reads never stores them.
  */
 export class Dependencies {
-  /** Counts the calls of `received`. */
-  generation = 0;
-  #updates: Uint8Array[] | "all" = [];
+  #missing = new Ranges();
   #writing: Promise<unknown> = Promise.resolve();
+  #failed = false;
 
   /** `add` stores an update until the next state. */
   constructor(
@@ -26,29 +23,34 @@ export class Dependencies {
     private readonly add: (pending: Pending) => Promise<void>,
   ) {}
 
-  received(updates: readonly Uint8Array[] | "all"): void {
-    this.generation++;
-    if (updates === "all" || this.#updates === "all" || this.#updates.length + updates.length > maxUpdates) this.#updates = "all";
-    else this.#updates.push(...updates);
+  received(ranges: Ranges): void {
+    this.#missing.addAll(ranges);
   }
 
-  /** Notes that the storage has the mirror as it was at that generation. */
-  saved(generation: number): void {
-    if (generation === this.generation) this.#updates = [];
+  /** Returns a function to call once the storage has the mirror as it is now. */
+  saving(): () => void {
+    const included = new Ranges().addAll(this.#missing);
+    return () => { this.#missing = this.#missing.minus(included); };
   }
 
-  /** Starts the writes at once, and resolves when all updates so far are stored. */
+  /**
+   * Starts the write at once, and resolves when all operations so far are stored. After a failure it rejects until `retry`,
+   * or each keystroke would encode all that a broken storage lacks.
+   */
   store(): Promise<unknown> {
-    const { mirror, identity } = this.ledger;
-    if (!mirror || (this.#updates !== "all" && this.#updates.length === 0)) return this.#writing;
-    const updates = this.#updates === "all" ? [mirror.replica.encode(), ...mirror.replica.waiting()] : this.#updates;
-    this.#updates = [];
-    const producer = newProducerId(identity, receivedMark);
+    const [{ mirror, identity }, ranges] = [this.ledger, this.#missing];
+    if (!mirror || ranges.empty || this.#failed) return this.#writing;
+    const [updates, producer] = [mirror.replica.export(ranges), newProducerId(identity, receivedMark)];
+    this.#missing = new Ranges();
     const writing = (this.#writing = Promise.all([this.#writing, ...updates.map((update, seq) => this.add({ producer, seq, update }))]).then(() => undefined));
     writing.catch(() => {
-      if (this.#writing === writing) this.#writing = Promise.resolve();
-      this.received("all");
+      this.#failed ||= this.#writing === writing;
+      this.received(ranges);
     });
     return writing;
+  }
+
+  retry(): void {
+    if (this.#failed) [this.#failed, this.#writing] = [false, Promise.resolve()];
   }
 }

@@ -29,14 +29,15 @@ export class Ledger {
   readonly #identities: Map<string, string>;
   readonly #unobserve: () => void;
   #timer: Timer | undefined;
+  #accounted = 0; // the document has at least so many operations that are accounted for
 
   constructor(
     readonly local: Local,
     readonly outbox: Outbox,
     private readonly url: string,
     private readonly faults: Faults,
-    /** Gets updates of the stream before the document does. */
-    private readonly onReceive: (updates: readonly Uint8Array[] | "all") => void,
+    /** Gets operations of the stream before the document does. */
+    private readonly onReceive: (ranges: Ranges) => void,
   ) {
     this.#identities = identities.get(local.doc) ?? new Map<string, string>();
     identities.set(local.doc, this.#identities);
@@ -52,7 +53,13 @@ export class Ledger {
   get behind(): boolean {
     const { local } = this;
     try {
-      return !this.detached && (local.uncommitted?.() === true || (local.peek !== undefined && !this.#unaccounted(local.peek()).empty));
+      if (this.detached || !local.unobserved) return false;
+      if (local.unobserved.uncommitted()) return true;
+      // A version grows with each author of the history, so a keystroke only compares the count.
+      const count = local.unobserved.count();
+      if (count !== this.#accounted && !this.#unaccounted(local.unobserved.version()).empty) return true;
+      this.#accounted = count;
+      return false;
     } catch {
       return false; // the application has freed the document
     }
@@ -99,7 +106,7 @@ export class Ledger {
     const updates = mirror.applyMessages(messages, this.faults.report);
     mirror.offset = offset;
     if (updates.length === 0) return;
-    this.onReceive(updates);
+    this.onReceive(this.#arrivals(mirror));
     this.apply(updates);
     this.confirm();
     // An update can also release imported ones that have waited for it, without an event.
@@ -108,7 +115,8 @@ export class Ledger {
 
   /** Replaces the mirror with a downloaded one, which has these updates. */
   reset(mirror: Mirror, updates: readonly Uint8Array[]): void {
-    this.onReceive(updates.length > 0 ? "all" : []);
+    mirror.refresh();
+    this.onReceive(mirror.received);
     this.#replace(mirror, updates);
   }
 
@@ -116,7 +124,7 @@ export class Ledger {
   #replace(mirror: Mirror, updates: readonly Uint8Array[]): void {
     this.unaudited ||= this.detached && this.mirror !== undefined;
     this.mirror = mirror;
-    mirror.refresh();
+    this.outbox.resetRanges();
     this.apply(updates);
     this.confirm();
     this.audit();
@@ -127,6 +135,7 @@ export class Ledger {
     const mirror = new Mirror(this.local.replica(), offset, createdAt);
     for (const update of updates) mirror.apply(update);
     mirror.snapshot = snapshot;
+    mirror.refresh();
     this.#replace(mirror, updates);
   }
 
@@ -151,12 +160,14 @@ export class Ledger {
 
   /** Removes the entries that the mirror has. */
   confirm(): void {
-    this.outbox.remove((entry) => this.mirror?.received.covers(entry.ranges) ?? false);
+    if (!this.mirror) return;
+    this.#arrivals(this.mirror);
+    this.outbox.confirm(this.mirror.received);
   }
 
   /** Replaces an entry with what the stream lacks of it, in updates of at most `limit` bytes where that is possible and better. */
   cut(entry: Entry, limit: number): void {
-    entry.minimal = true;
+    this.outbox.update(entry, { minimal: true });
     const missing = entry.ranges.minus(this.mirror?.received);
     if (this.detached || !this.local.version().covers(missing)) return;
     const divide = (ranges: Ranges): Uint8Array[] => {
@@ -167,8 +178,7 @@ export class Ledger {
     const whole = parts.reduce((all, part) => all.addAll(part.ranges), new Ranges()).covers(missing);
     const better = entry.flaw !== undefined || parts.every(({ update }) => update.length < entry.update.length);
     if (!whole || !better || parts.some((part) => part.flaw)) return;
-    for (const { update, ranges } of parts) this.outbox.add(update, { ranges }, this.identity, entry).minimal = update.length > limit;
-    this.outbox.remove((other) => other === entry);
+    this.outbox.replace(entry, parts.map(({ update, ranges }) => this.outbox.add(update, { ranges, minimal: update.length > limit }, this.identity)));
     this.confirm();
   }
 
@@ -190,13 +200,22 @@ export class Ledger {
     }
   };
 
+  /** Returns what is new in the mirror, and tells the outbox. */
+  #arrivals(mirror: Mirror): Ranges {
+    const added = mirror.received.takeAdded();
+    this.outbox.arrived(added);
+    return added;
+  }
+
   #unaccounted(ranges: Ranges): Ranges {
     return ranges.minus(this.mirror?.received).minus(this.outbox.ranges);
   }
 
   #edited(update: Uint8Array): void {
     const contents = this.local.inspect(update);
-    if (this.#unaccounted(contents.ranges).empty) return;
+    const { size } = this.#unaccounted(contents.ranges);
+    if (size === 0) return;
+    this.#accounted += size;
     this.outbox.add(update, contents, this.identity);
     this.faults.changed.notify();
   }

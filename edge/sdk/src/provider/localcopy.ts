@@ -7,13 +7,16 @@ import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
 import { type Checkpoint, decodeState, precedes } from "./mirror.js";
-import { byAge, type Entry, identityOf, keyOf } from "./outbox.js";
+import { byAge, byDependence, type Entry, identityOf, keyOf } from "./outbox.js";
 
 /** How long the storage may lack updates of other clients: 2 s, and 2 s more for each MB of state. */
 const syncAfterMs = (stateBytes: number): number => 2000 + stateBytes / 500;
 
 /** How soon a tab tells the others of a write, and how soon one that is offline then reads it. */
 const shareAfterMs = 100;
+
+/** A sync handles every pending update, so each one puts it off by this time. Syncs then take a fixed share of the time, however many there are. */
+const perUpdateMs = 0.25;
 
 /** How long the provider waits for a silent storage before it goes on without. */
 const patienceMs = 5000;
@@ -48,6 +51,7 @@ export class LocalCopy {
   #merged = ""; // the name of the stored state that the document is known to have
   #saved = ""; // the name of the state that this provider saved last
   #stateBytes = 0;
+  #updates = 0; // pending in the storage, as of the last sync
   #writing = 0;
   #progress = 0; // counts the storage's answers
   #running: Promise<void> = Promise.resolve();
@@ -79,7 +83,7 @@ export class LocalCopy {
     this.#unwatch = storage.onCleared?.(() => {
       this.close();
       [this.unread, this.#uninformed] = [undefined, false];
-      for (const entry of ledger.outbox.entries) entry.stored = "no";
+      for (const entry of ledger.outbox.entries) ledger.outbox.update(entry, { stored: "no" });
       faults.set("storage", new Error("the local copy was erased, and this provider no longer keeps one"));
     });
   }
@@ -117,15 +121,16 @@ export class LocalCopy {
   /** Writes an entry. If that fails, the next sync tries again. */
   readonly add = async (entry: Entry): Promise<void> => {
     if (this.#closed || this.#foreign) return;
-    entry.stored = "writing";
+    const { outbox } = this.ledger;
+    outbox.update(entry, { stored: "writing" });
     this.#writing++;
     try {
       await Promise.all([this.dependencies.store(), this.storage.add(bare(entry))]);
-      entry.stored = this.#isForeign() ? "no" : "yes";
+      outbox.update(entry, { stored: this.#isForeign() ? "no" : "yes" });
       this.#progress++;
       this.#announceSoon();
     } catch (error) {
-      entry.stored = "no";
+      outbox.update(entry, { stored: "no" });
       this.#failed(error);
     }
     if (--this.#writing === 0) this.faults.changed.notify(); // in a burst, the announcements do
@@ -137,10 +142,16 @@ export class LocalCopy {
     this.syncSoon();
   }
 
-  syncSoon(ms = syncAfterMs(this.#stateBytes)): void {
+  syncSoon(afterMs = syncAfterMs(this.#stateBytes), updates = Math.max(this.#updates, this.ledger.outbox.size)): void {
+    const ms = afterMs + perUpdateMs * updates;
     if (this.#closed || (this.#timer && this.#timer.due <= now() + ms)) return;
     this.#timer?.cancel();
     this.#timer = new Timer(ms, () => { this.#timer = undefined; void this.sync(); }, !this.faults.current.storage);
+  }
+
+  /** Starts now the sync that is planned, if there is one. */
+  hurry(): void {
+    this.#timer?.fire();
   }
 
   /** Merges the storage into the ledger, and with `save` the ledger into the storage. It never rejects, and does not wait for a storage that hangs. */
@@ -194,7 +205,7 @@ export class LocalCopy {
       ledger.audit();
     }
     const present = new Set(pending.map(keyOf));
-    for (const entry of expected) if (!present.has(keyOf(entry))) entry.stored = "no"; // another tab's save has deleted it
+    for (const entry of expected) if (!present.has(keyOf(entry))) ledger.outbox.update(entry, { stored: "no" }); // another tab's save has deleted it
     this.loaded = true;
     this.faults.changed.notify();
     if (!save) return;
@@ -202,7 +213,7 @@ export class LocalCopy {
     // The page may have been frozen since the read, while other tabs have saved newer states.
     if (now() - began > patienceMs && !again) return this.#sync(save, true);
     if (merged) await this.#save(checkpoint);
-    if (!this.#isClosed() && ledger.outbox.entries.every((entry) => entry.stored !== "no")) this.faults.set("storage", undefined);
+    if (!this.#isClosed() && !ledger.outbox.some((entry) => entry.stored === "no")) this.faults.set("storage", undefined);
   }
 
   /** Loads the storage, and throws unless it has the ledger's document. */
@@ -213,7 +224,7 @@ export class LocalCopy {
     if (this.#closed) return undefined;
     this.#claims = pending.filter(isClaim);
     this.#hadState ||= Boolean(state?.length) || this.#claims.length > 0;
-    this.#stateBytes = state?.length ?? 0;
+    [this.#stateBytes, this.#updates] = [state?.length ?? 0, pending.length];
     const decoded = state?.length ? decodeState(state) : { updates: [] };
     const [stored, taken] = [decoded.checkpoint?.identity, this.#uninformed ? ledger.identity : undefined];
     this.#foreign = stored === undefined ? taken !== undefined && pending.some((update) => (identityOf(update) ?? taken) !== taken) : !ledger.claim(stored);
@@ -223,7 +234,7 @@ export class LocalCopy {
       for (const claim of this.#claims) this.#obsolete.set(keyOf(claim), bare(claim)); // the state takes their place
       return { ...decoded, pending };
     }
-    for (const entry of ledger.outbox.entries) entry.stored = "no";
+    for (const entry of ledger.outbox.entries) ledger.outbox.update(entry, { stored: "no" });
     if (this.displaced && !before) this.onDisplaced();
     this.faults.changed.notify();
     throw new Error("the storage has the copy of another document");
@@ -250,21 +261,23 @@ export class LocalCopy {
     const { ledger } = this;
     const known = new Set(ledger.outbox.entries.map(keyOf));
     const entries: Entry[] = [];
-    for (const found of pending.map(bare).sort(byAge)) {
-      const [key, identity] = [keyOf(found), identityOf(found)];
-      if (known.has(key) || this.#obsolete.has(key) || this.#unreadable.has(key) || (identity !== undefined && !ledger.claim(identity))) continue;
+    const isNew = (key: string): boolean => !known.has(key) && !this.#obsolete.has(key) && !this.#unreadable.has(key);
+    for (const found of pending.filter((update) => isNew(keyOf(update))).map(bare).sort(byAge)) {
+      const identity = identityOf(found);
+      if (identity !== undefined && !ledger.claim(identity)) continue;
       try {
         if (!ledger.detached) entries.push({ ...found, ...ledger.local.inspect(found.update), stored: "yes", received: wasReceived(found) });
       } catch (cause) {
-        this.#unreadable.add(key);
+        this.#unreadable.add(keyOf(found));
         this.faults.report(new Error("skipped a damaged update in the storage", { cause }));
       }
     }
     if (entries.length > 0) ledger.outbox.adopt(entries);
-    return entries;
+    return entries.sort(byDependence);
   }
 
   async #addAll(): Promise<void> {
+    this.dependencies.retry();
     await Promise.all(this.ledger.outbox.entries.filter((entry) => entry.stored === "no").map(this.add));
   }
 
@@ -274,14 +287,15 @@ export class LocalCopy {
     if (!mirror || unaudited) return;
     const name = nameOf({ identity, createdAt: mirror.createdAt, offset: mirror.offset });
     const newer = !stored || (nameOf(stored) !== name && (name !== this.#saved || precedes(stored, mirror)));
-    const { generation } = this.dependencies;
-    if (stored && nameOf(stored) === name) this.dependencies.saved(generation);
+    const saved = this.dependencies.saving();
+    if (stored && nameOf(stored) === name) saved();
     if (!newer && this.#obsolete.size === 0) return;
-    const [state, obsolete, entries] = [mirror.encode(identity), [...this.#obsolete.values()], [...outbox.entries]];
-    while (entries.some((entry) => entry.stored === "writing")) await this.faults.changed.wait();
-    if (this.#closed || entries.some((entry) => entry.stored === "no")) return;
+    const [state, obsolete, entries] = [mirror.encode(identity), [...this.#obsolete.values()], outbox.entries];
+    for (const entry of entries) while (entry.stored === "writing") await this.faults.changed.wait();
+    if (this.#closed || entries.some((entry) => entry.stored !== "yes")) return;
     await this.storage.save(state, obsolete);
-    this.dependencies.saved(generation);
+    saved();
+    this.#updates -= obsolete.length;
     for (const entry of obsolete) this.#obsolete.delete(keyOf(entry));
     [this.#merged, this.#saved, this.#stateBytes] = [name, name, state.length];
     this.#announceSoon();
@@ -307,6 +321,6 @@ export class LocalCopy {
   #failed(error: unknown): void {
     if (this.#closed) return;
     this.faults.set("storage", error ?? new Error("the storage failed"));
-    this.syncSoon();
+    this.syncSoon(undefined, this.ledger.outbox.unsaved.size); // an unsaved edit must not wait because many others are stored
   }
 }

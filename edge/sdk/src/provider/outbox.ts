@@ -2,9 +2,9 @@ import { temporaryProducerId } from "../appender.js";
 import type { Pending } from "../storage.js";
 import type { Contents } from "./crdt.js";
 import { Ranges } from "./ranges.js";
+import { Waitlist } from "./waitlist.js";
 
-/** An update that has not been read back from the stream. */
-export interface Entry extends Pending, Contents {
+interface Progress {
   stored: "no" | "writing" | "yes";
   /** The server has acknowledged it, and has it before this offset. */
   acknowledged?: string;
@@ -18,6 +18,9 @@ export interface Entry extends Pending, Contents {
   dropped?: { times: number; resendAt: number };
 }
 
+/** An update that has not been read back from the stream. Only `Outbox.update` changes it. */
+export type Entry = Readonly<Pending & Contents & Progress>;
+
 export const keyOf = ({ producer, seq }: Pending): string => `${producer} ${String(seq)}`;
 
 /** Producer ids sort by time, so that updates are loaded after those that they depend on, and end in the stream's identity. */
@@ -26,57 +29,148 @@ export const newProducerId = (identity: string | undefined, mark = ""): string =
 
 export const byAge = (a: Pending, b: Pending): number => (a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1);
 
+/** Sorts entries after those that they depend on, because Yjs takes quadratic time for updates that wait. */
+export const byDependence = (a: Entry, b: Entry): number => Number(b.received ?? false) - Number(a.received ?? false) || byAge(a, b);
+
 /** Returns the identity of the stream for which an update was made, if that was known. */
 export const identityOf = ({ producer }: Pending): string | undefined => /^__ds-tmp-[^.]*\.(.+)$/.exec(producer)?.[1];
 
+function include(set: Set<Entry>, entry: Entry, member: boolean): void {
+  if (member) set.add(entry);
+  else set.delete(entry);
+}
+
 /**
  * The updates that the stream is not known to have. Each has a producer and a sequence number of its own, which the storage
- * keeps, so that any tab can upload any of them exactly once.
+ * keeps, so that any tab can upload any of them exactly once. It has no limit, so it keeps the subsets that a keystroke or a remote update looks at.
  */
 export class Outbox {
-  #entries: Entry[] = [];
-  #ranges: Ranges | undefined;
+  readonly #all = new Set<Entry>();
+  readonly #subsets = { queued: new Set<Entry>(), acknowledged: new Set<Entry>(), unsent: new Set<Entry>(), unsaved: new Set<Entry>(), stuck: new Set<Entry>() };
+  /** The entries without an acknowledgement, in the order of their upload. */
+  readonly queued: ReadonlySet<Entry> = this.#subsets.queued;
+  /** The others, in the order of their acknowledgements. */
+  readonly acknowledged: ReadonlySet<Entry> = this.#subsets.acknowledged;
+  /** The queued entries that do not come from the stream. */
+  readonly unsent: ReadonlySet<Entry> = this.#subsets.unsent;
+  /** The unsent entries that are not stored. */
+  readonly unsaved: ReadonlySet<Entry> = this.#subsets.unsaved;
+  /** The entries that cannot be uploaded. The stream may have what a flawed one lacks, so it counts only after the uploader has compared them. */
+  readonly stuck: ReadonlySet<Entry> = this.#subsets.stuck;
+  readonly #unchecked = new Set<Entry>(); // for the next `confirm`
+  readonly #waitlist = new Waitlist<Entry>(); // the others, each under an operation that the mirror lacks
+  #ranges = new Ranges();
   #next: { identity: string | undefined; producer: string; seq: number } | undefined;
 
   /** `onAdd` and `onRemove` keep a storage in step. */
   constructor(
     private readonly onAdd: (entry: Entry) => void,
-    private readonly onRemove: (entries: Entry[]) => void,
+    private readonly onRemove: (entries: readonly Entry[]) => void,
   ) {}
 
-  get entries(): readonly Entry[] {
-    return this.#entries;
+  get size(): number {
+    return this.#all.size;
   }
 
-  get unsent(): Entry[] {
-    return this.#entries.filter((entry) => entry.acknowledged === undefined && !entry.received);
+  /** A copy of all entries. */
+  get entries(): Entry[] {
+    return [...this.#all];
   }
 
-  /** The operations of all entries. */
+  /** The operations of all entries, and of those that have left since `resetRanges`. The mirror or other entries have the latter. */
   get ranges(): Ranges {
-    return (this.#ranges ??= this.#entries.reduce((all, entry) => all.addAll(entry.ranges), new Ranges()));
+    return this.#ranges;
   }
 
-  add(update: Uint8Array, contents: Contents, identity: string | undefined, before?: Entry): Entry {
+  /** Call it when the mirror is replaced. */
+  resetRanges(): void {
+    this.#ranges = this.entries.reduce((all, entry) => all.addAll(entry.ranges), new Ranges());
+  }
+
+  some(test: (entry: Entry) => boolean): boolean {
+    for (const entry of this.#all) if (test(entry)) return true;
+    return false;
+  }
+
+  add(update: Uint8Array, contents: Contents & Partial<Progress>, identity: string | undefined): Entry {
     if (!this.#next || this.#next.identity !== identity) this.#next = { identity, producer: newProducerId(identity), seq: 0 };
     const entry: Entry = { producer: this.#next.producer, seq: this.#next.seq++, update, ...contents, stored: "no" };
-    this.#entries.splice(before ? this.#entries.indexOf(before) : Infinity, 0, entry);
-    this.#ranges?.addAll(entry.ranges);
+    this.#insert(entry);
     this.onAdd(entry);
     return entry;
   }
 
-  /** Takes over entries that other providers have stored. Sorted by time, entries mostly follow those that they depend on. */
-  adopt(entries: Entry[]): void {
-    this.#entries = entries.concat(this.#entries).sort(byAge);
-    this.#ranges = undefined;
+  /** Takes over entries that other providers have stored. Later edits may depend on them, so they get a younger producer. */
+  adopt(entries: readonly Entry[]): void {
+    for (const entry of entries) this.#insert(entry);
+    this.#arrange(this.entries.sort(byDependence));
+    if (entries.some((entry) => !entry.received)) this.#next = undefined;
   }
 
-  remove(done: (entry: Entry) => boolean): void {
-    const [kept, removed]: [Entry[], Entry[]] = [[], []];
-    for (const entry of this.#entries) (done(entry) ? removed : kept).push(entry);
-    if (removed.length === 0) return;
-    [this.#entries, this.#ranges] = [kept, undefined];
-    this.onRemove(removed);
+  /** It also takes an entry that has left. To take back an acknowledgement, use `requeue`. */
+  update(entry: Entry, change: Partial<Progress>): void {
+    this.#index(Object.assign(entry, change));
+  }
+
+  /** Forgets all that is known about the server's view of the entries. */
+  requeue(): void {
+    for (const entry of this.#all) Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
+    this.#arrange(this.entries);
+  }
+
+  /** Removes an entry, and moves these, which have been added for it, to its place. */
+  replace(entry: Entry, parts: readonly Entry[]): void {
+    this.#arrange(this.entries.flatMap((other) => (other === entry ? [...parts, entry] : other)));
+    this.remove([entry]);
+  }
+
+  remove(entries: readonly Entry[]): void {
+    const removed = entries.filter((entry) => this.#all.delete(entry));
+    for (const entry of removed) this.#index(entry);
+    if (removed.length > 0) this.onRemove(removed);
+  }
+
+  /** Notes operations that are new in the mirror, for the next `confirm`. */
+  arrived(ranges: Ranges): void {
+    for (const entry of this.#waitlist.take(ranges)) this.#unchecked.add(entry);
+  }
+
+  /** Removes the entries whose operations the mirror has. */
+  confirm(received: Ranges): void {
+    const done: Entry[] = [];
+    for (const entry of this.#unchecked) {
+      const lacking = received.lacks(entry.ranges);
+      if (!lacking) done.push(entry);
+      else if (this.#all.has(entry)) this.#waitlist.add(lacking, entry);
+    }
+    this.#unchecked.clear();
+    this.remove(done);
+  }
+
+  #insert(entry: Entry): void {
+    this.#all.add(entry);
+    this.#unchecked.add(entry);
+    this.#ranges.addAll(entry.ranges);
+    this.#index(entry);
+  }
+
+  /** Orders the entries by their first place in the list. */
+  #arrange(entries: readonly Entry[]): void {
+    for (const set of [this.#all, this.#subsets.queued, this.#subsets.unsent]) set.clear();
+    for (const entry of entries) {
+      this.#all.add(entry);
+      this.#index(entry);
+    }
+  }
+
+  #index(entry: Entry): void {
+    const { queued, acknowledged, unsent, unsaved, stuck } = this.#subsets;
+    const present = this.#all.has(entry);
+    const waits = present && entry.acknowledged === undefined;
+    include(queued, entry, waits);
+    include(acknowledged, entry, present && !waits);
+    include(unsent, entry, waits && !entry.received);
+    include(unsaved, entry, waits && !entry.received && entry.stored !== "yes");
+    include(stuck, entry, present && Boolean(entry.refusal ?? (entry.flaw && entry.minimal)));
   }
 }

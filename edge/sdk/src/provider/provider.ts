@@ -45,9 +45,9 @@ export class Provider {
     };
     const faults = (this.#faults = new Faults(report, stream.client.connection.credential));
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
-    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (updates) => this.#copy?.dependencies.received(updates)));
+    const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (ranges) => this.#copy?.dependencies.received(ranges)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
-    this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.length > 0);
+    this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.size > 0);
     this.#session = new Session(stream, ledger, this.#copy, faults, options, this.#presence);
     this.#listen();
     this.#session.run().catch(faults.report);
@@ -68,15 +68,15 @@ export class Provider {
     const { phase, loaded, upToDate, closed, gone } = this.#session;
     const { outbox, behind, unapplied } = this.#ledger;
     const { read, write, storage, connection } = this.#faults.current;
-    const [unsent, unseen] = [outbox.unsent, behind ? 1 : 0];
+    const unseen = behind ? 1 : 0;
     const [readError, writeError] = [read ?? unapplied ?? this.#truncation(), write ?? this.#obstacle()];
     return {
       connection: phase === "online" ? "online" : phase === "loading" || phase === "connecting" ? "connecting" : "offline",
       localLoaded: this.#copy?.loaded ?? true,
       loaded,
-      synced: phase === "online" && upToDate && outbox.entries.length + unseen === 0 && !readError && !writeError,
-      pending: unsent.length + unseen,
-      unsaved: unsent.filter((entry) => entry.stored !== "yes").length + unseen,
+      synced: phase === "online" && upToDate && outbox.size + unseen === 0 && !readError && !writeError,
+      pending: outbox.unsent.size + unseen,
+      unsaved: outbox.unsaved.size + unseen,
       identity: this.#ledger.identity, closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
       presenceError: this.#presence?.error,
     };
@@ -85,7 +85,7 @@ export class Provider {
   /** Returns the updates that the server has not acknowledged. They depend on the rest of the document, which has them too. */
   unsent(): Uint8Array[] {
     this.#ledger.audit();
-    return this.#ledger.outbox.unsent.map((entry) => entry.update);
+    return Array.from(this.#ledger.outbox.unsent, (entry) => entry.update);
   }
 
   /**
@@ -108,7 +108,7 @@ export class Provider {
       faults.changed.notify();
     }).catch(faults.report);
     session.retry();
-    const uploaded = (): boolean => session.phase === "online" && !outbox.entries.some((entry) => wanted && entry.ranges.overlaps(wanted));
+    const uploaded = (): boolean => session.phase === "online" && !outbox.some((entry) => wanted !== undefined && entry.ranges.overlaps(wanted));
     let [probing, probed] = [false, false];
     const probe = async (): Promise<void> => {
       probing = true;
@@ -162,8 +162,8 @@ export class Provider {
     const leaving = this.#presence?.stop();
     const [{ failures }, drain] = [faults, new Scope()];
     const cancel = watchdog(drainMs, () => { drain.abort(); });
-    const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.entries.some((entry) => entry.stored === "no"));
-    const busy = (): boolean => session.writing || outbox.entries.some((entry) => !entry.flaw && !entry.refusal);
+    const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.some((entry) => entry.stored === "no"));
+    const busy = (): boolean => session.writing || outbox.some((entry) => !entry.flaw && !entry.refusal);
     if (session.phase === "offline" || faults.current.connection) session.retry();
     while (busy() && hopeful() && !drain.signal.aborted) await faults.changed.wait(drain.signal);
     cancel();
@@ -178,9 +178,8 @@ export class Provider {
   /** Returns why some of the document's content, or of these operations, cannot be uploaded. */
   #obstacle(ranges?: Ranges): Error | undefined {
     const { outbox, local, detached } = this.#ledger;
-    // The stream may have what a flawed entry lacks, so it counts only after the uploader has compared them.
-    const stuck = outbox.entries.find((entry) => (entry.refusal ?? (entry.flaw && entry.minimal)) && (!ranges || entry.ranges.overlaps(ranges)));
-    return stuck?.refusal ?? stuck?.flaw ?? (detached ? undefined : local.flaw?.());
+    for (const entry of outbox.stuck) if (!ranges || entry.ranges.overlaps(ranges)) return entry.refusal ?? entry.flaw;
+    return detached ? undefined : local.flaw?.();
   }
 
   /** Returns why new clients may lack content, if retention or a copy is the reason. It lasts until the stream has a new snapshot. */
@@ -224,6 +223,7 @@ export class Provider {
     addEventListener("offline", () => { this.#session.reconnect(); }, { signal });
     for (const event of ["pagehide", "visibilitychange"]) addEventListener(event, () => this.#ledger.audit(), { signal });
     for (const event of ["visibilitychange", "focus"]) addEventListener(event, fireOverdue, { signal }); // the device may have slept
+    addEventListener("focus", () => { this.#copy?.hurry(); }, { signal }); // the user may have typed in another tab
     addEventListener("pagehide", () => void this.#presence?.leave(), { signal });
     addEventListener("pageshow", () => { this.#presence?.resume(); }, { signal });
   }

@@ -1,5 +1,7 @@
 type Range = readonly [start: number, end: number];
 
+export type Operation = readonly [author: string, counter: number];
+
 /** Returns the index of the first range that ends at or after `at`. */
 function search(ranges: readonly Range[], at: number): number {
   let [low, high] = [0, ranges.length];
@@ -14,9 +16,17 @@ function search(ranges: readonly Range[], at: number): number {
 /** A set of CRDT operations: for each author, sorted and disjoint ranges of its counters. Versions and updates are compared in this form. */
 export class Ranges {
   readonly #byAuthor = new Map<string, Range[]>();
+  #added: Ranges | undefined; // since the last `takeAdded`
 
   get empty(): boolean {
     return this.#byAuthor.size === 0;
+  }
+
+  /** The number of operations. */
+  get size(): number {
+    let size = 0;
+    for (const ranges of this.#byAuthor.values()) for (const [start, end] of ranges) size += end - start;
+    return size;
   }
 
   get authors(): ReadonlyMap<string, readonly Range[]> {
@@ -28,6 +38,9 @@ export class Ranges {
     const ranges = this.#byAuthor.get(author) ?? [];
     this.#byAuthor.set(author, ranges);
     const first = search(ranges, start);
+    const found = ranges[first];
+    if (found && found[0] <= start && end <= found[1]) return this;
+    this.#added?.add(author, start, end);
     let last = first;
     for (let next; (next = ranges[last]) && next[0] <= end; last++) [start, end] = [Math.min(start, next[0]), Math.max(end, next[1])];
     ranges.splice(first, last - first, [start, end]);
@@ -37,6 +50,13 @@ export class Ranges {
   addAll(other: Ranges): this {
     for (const [author, ranges] of other.#byAuthor) for (const [start, end] of ranges) this.add(author, start, end);
     return this;
+  }
+
+  /** Returns at least the operations that are new since the last call, and all of them at the first. */
+  takeAdded(): Ranges {
+    const added = this.#added ?? new Ranges().addAll(this);
+    this.#added = new Ranges();
+    return added;
   }
 
   minus(other: Ranges | undefined): Ranges {
@@ -55,21 +75,40 @@ export class Ranges {
     return rest;
   }
 
+  /** Returns an operation of `other` that this set lacks. */
+  lacks(other: Ranges): Operation | undefined {
+    for (const [author, ranges] of other.#byAuthor) {
+      const own = this.#byAuthor.get(author) ?? [];
+      for (const [start, end] of ranges) {
+        const found = own[search(own, start)];
+        if (!found || found[0] > start) return [author, start];
+        if (found[1] < end) return [author, found[1]];
+      }
+    }
+    return undefined;
+  }
+
   covers(other: Ranges): boolean {
-    return other.minus(this).empty;
+    return !this.lacks(other);
   }
 
   overlaps(other: Ranges): boolean {
     return !this.minus(other).covers(this);
   }
 
+  /** Divides the operations into those before a counter of their author, and the others. */
+  split(counterOf: (author: string) => number): [Ranges, Ranges] {
+    const later = new Ranges();
+    for (const [author, ranges] of this.#byAuthor) later.add(author, counterOf(author), hull(ranges)[1]);
+    const before = this.minus(later);
+    return [before, this.minus(before)];
+  }
+
   /** Divides the operations into two equal parts, unless there is only one. */
   halves(): [Ranges, Ranges] | undefined {
-    let count = 0;
-    for (const ranges of this.#byAuthor.values()) for (const [start, end] of ranges) count += end - start;
-    if (count < 2) return undefined;
+    let left = Math.floor(this.size / 2);
+    if (left === 0) return undefined;
     const first = new Ranges();
-    let left = Math.floor(count / 2);
     for (const [author, ranges] of this.#byAuthor) {
       for (const [start, end] of ranges) {
         const taken = Math.min(left, end - start);

@@ -48,7 +48,8 @@ export class Uploader {
 
   /** Tries again now what has failed or was refused. */
   retry(): void {
-    for (const entry of this.ledger.outbox.entries) if (entry.refusal) [entry.refusal, entry.minimal] = [undefined, false];
+    const { outbox } = this.ledger;
+    for (const entry of outbox.stuck) if (entry.refusal) outbox.update(entry, { refusal: undefined, minimal: false });
     this.#retry.notify();
     this.faults.changed.notify();
   }
@@ -56,8 +57,7 @@ export class Uploader {
   /** Runs until the signal aborts. It throws if the connection must be checked. */
   async run(to: Destination, signal: AbortSignal): Promise<void> {
     const { outbox } = this.ledger;
-    // The stream may have been restored since the last run.
-    for (const entry of outbox.entries) Object.assign(entry, { acknowledged: undefined, refusal: undefined, minimal: false, received: false });
+    outbox.requeue(); // the stream may have been restored since the last run
     let cutAt = now() + cutAgainMs;
     while (!signal.aborted) {
       this.#resendDropped();
@@ -70,10 +70,10 @@ export class Uploader {
       this.#failures = 0;
       this.faults.set("write", undefined);
       this.faults.set("connection", undefined);
-      const refused = outbox.entries.filter((entry) => entry.refusal);
+      const refused = [...outbox.stuck].filter((entry) => entry.refusal);
       const resendAt = refused.reduce((first, entry) => Math.min(first, entry.dropped?.resendAt ?? Infinity), Infinity);
       if (now() >= resendAt) {
-        for (const entry of refused) if (entry.dropped?.resendAt === resendAt) [entry.refusal, entry.dropped.resendAt] = [undefined, Infinity];
+        for (const entry of refused) if (entry.dropped?.resendAt === resendAt) outbox.update(entry, { refusal: undefined, dropped: { ...entry.dropped, resendAt: Infinity } });
         this.faults.changed.notify();
       } else if (refused.length > 0 && now() >= cutAt) {
         cutAt = now() + cutAgainMs;
@@ -86,10 +86,11 @@ export class Uploader {
 
   /** Returns the first entries that can go in one request: consecutive ones of one producer. */
   #next(): Entry[] {
+    const { queued, stuck } = this.ledger.outbox;
     const batch: Entry[] = [];
     let size = 0;
-    for (const entry of this.ledger.outbox.entries) {
-      if (entry.acknowledged !== undefined || entry.refusal || (entry.flaw && entry.minimal)) continue;
+    for (const entry of queued) {
+      if (stuck.has(entry)) continue;
       if (this.#shouldCut(entry)) {
         if (batch.length > 0) break;
         this.ledger.cut(entry, this.#limit);
@@ -129,7 +130,7 @@ export class Uploader {
       else this.#bases.set(first.producer, first.seq);
     }
     signal.throwIfAborted();
-    for (const entry of batch.slice(0, Math.max(accepted, 0))) entry.acknowledged = offset;
+    for (const entry of batch.slice(0, Math.max(accepted, 0))) this.ledger.outbox.update(entry, { acknowledged: offset });
     this.#failures = 0;
     this.faults.set("write", undefined);
     this.faults.set("connection", undefined);
@@ -143,8 +144,8 @@ export class Uploader {
     const [size, [first]] = [sizeOf(batch), batch];
     const indivisible = batch.length === 1 && first?.minimal === true && size > this.#limit;
     if (hasStatus(error, 413) && first && (size > smallBytes || (batch.length > 1 && size > 64))) {
-      if (indivisible) first.refusal = error;
-      else [this.#limit, first.minimal] = [size >> 1, false];
+      if (indivisible) this.ledger.outbox.update(first, { refusal: error });
+      else this.#halve(size, first);
       this.faults.changed.notify();
       return;
     }
@@ -152,12 +153,17 @@ export class Uploader {
     if (hasCode(error, "identity-mismatch", "stream-not-found", "stream-gone") && this.#failures++ === 0) throw error;
     const permanent = this.faults.failed("write", error);
     if (!isAnswer(error) && this.#failures++ > 0) {
-      if (size > safeBytes && first && !indivisible) [this.#limit, first.minimal] = [size >> 1, false];
+      if (size > safeBytes && first && !indivisible) this.#halve(size, first);
       throw error;
     }
     const { backoff, client } = this.stream;
     if (hasStatus(error, 403, 404)) client.connection.credential.doubt();
     await this.#retry.wait(signal, isRefusal(error) ? backoff.maxDelay : pauseAfter(this.#failures++, backoff, error), !permanent);
+  }
+
+  #halve(size: number, first: Entry): void {
+    this.#limit = size >> 1;
+    this.ledger.outbox.update(first, { minimal: false });
   }
 
   /**
@@ -166,15 +172,17 @@ export class Uploader {
    */
   #resendDropped(): void {
     const { outbox, mirror, identity } = this.ledger;
-    const dropped = new Set(outbox.entries.filter(({ acknowledged }) => acknowledged !== undefined && mirror && hasPassed(mirror.offset, acknowledged)));
-    for (const entry of dropped) {
+    const dropped: Entry[] = [];
+    for (const entry of outbox.acknowledged) {
+      if (!mirror || !hasPassed(mirror.offset, entry.acknowledged ?? "")) break; // the later ones get their turn when it has
+      dropped.push(entry);
       const times = (entry.dropped?.times ?? 0) + 1;
-      const again = outbox.add(entry.update, { ranges: entry.ranges }, identity);
-      again.dropped = { times, resendAt: now() + Math.min(this.stream.backoff.maxDelay * 2 ** (times - 2), maxResendMs) };
-      if (times > 1) again.refusal = new Error("the stream does not show an update that it has acknowledged twice");
+      const resendAt = now() + Math.min(this.stream.backoff.maxDelay * 2 ** (times - 2), maxResendMs);
+      const refusal = times > 1 ? new Error("the stream does not show an update that it has acknowledged twice") : undefined;
+      outbox.add(entry.update, { ranges: entry.ranges, dropped: { times, resendAt }, refusal }, identity);
     }
-    if (dropped.size === 0) return;
-    outbox.remove((entry) => dropped.has(entry));
+    if (dropped.length === 0) return;
+    outbox.remove(dropped);
     this.faults.changed.notify();
   }
 }
