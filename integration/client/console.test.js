@@ -204,12 +204,44 @@ test("a person creates a stream with a title, closes it and deletes it", async (
   expect((await fetch(`${serverUrl}/console/delete`, forged)).status).toBe(403);
 });
 
+test("a person sees why the work of a subscription is stuck", async () => {
+  const root = `${serverUrl}/v1/stream`;
+  const send = async (method, path, body, more) => {
+    const reply = await fetch(`${root}/${path}`, { method, headers: { ...headers, "Content-Type": json, ...more }, body: JSON.stringify(body) });
+    expect(reply.ok).toBe(true);
+    return reply;
+  };
+  const [agent, job, error] = ["__ds/subscriptions/agent", "runs/a #1", `<b>${"long".repeat(50)}`];
+  await send("PUT", "wakes", []);
+  await send("PUT", `runs/${encodeURIComponent("a #1")}`, { prompt: "hello" });
+  await send("PUT", agent, { type: "pull-wake", streams: [job], wake_stream: "wakes", lease_ttl_ms: patient });
+  await send("POST", `runs/${encodeURIComponent("a #1")}`, { prompt: "again" });
+  let claim;
+  await expect.poll(async () => {
+    const reply = await fetch(`${root}/${agent}/claim`, { method: "POST", headers: { ...headers, "Content-Type": json }, body: '{"worker":"<i>one"}' });
+    claim = await reply.json();
+    return reply.ok;
+  }, { timeout: patient }).toBe(true);
+  const attempts = [{ stream: job, offset: claim.streams[0].acked_offset, count: 3, crashes: 1, retry_in_ms: 3_600_000, error }];
+  await send("POST", `${agent}/ack`, { wake_id: claim.wake_id, generation: claim.generation, acks: [], attempts }, { Authorization: `Bearer ${claim.token}` });
+
+  await page.goto(`${serverUrl}/console/`);
+  await page.getByRole("link", { name: "agent" }).click();
+  await page.getByText("Holder<i>one").waitFor();
+  await page.getByRole("link", { name: "Failing" }).click();
+  const row = page.getByRole("row", { name: job });
+  expect(await row.textContent()).toMatch(new RegExp(`attempt 3, 1 crash, retry in .*${error}`));
+  await row.getByRole("link").click();
+  await page.getByRole("log").getByText("again").waitFor();
+  expect(problems).toEqual([]);
+});
+
 test("pages of the admin port are accessible, and fit on a telephone", async () => {
   const found = [];
   const context = await browser.newContext({ viewport: { width: 390, height: 780 }, bypassCSP: true, storageState: await page.context().storageState() });
   const small = await context.newPage();
   small.setDefaultTimeout(0);
-  for (const path of ["", "?prefix=none", "buckets", "?bucket=desk", "stream?name=client/chat/1", "stream?name=none", "servers", "sign-in"]) {
+  for (const path of ["", "?prefix=none", "buckets", "?bucket=desk", "stream?name=client/chat/1", "stream?name=none", "subscription?id=agent", "servers", "sign-in"]) {
     await small.goto(`${admin}/console/${path}`);
     if (path.endsWith("/1")) await small.getByText("Live", { exact: true }).waitFor();
     await small.evaluate(() => document.querySelectorAll("details").forEach((details) => (details.open = true)));
