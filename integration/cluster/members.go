@@ -18,6 +18,8 @@ import (
 
 // Status is the part of a node's account of its cluster that tests look at.
 type Status struct {
+	FeatureVersion uint64 `json:"feature_version"`
+
 	Members []struct {
 		ID        string
 		State     string
