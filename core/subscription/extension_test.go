@@ -374,6 +374,8 @@ func TestAListMissesNoStream(t *testing.T) {
 func TestIdleLinksCostAWorkerNothing(t *testing.T) {
 	inWorld(t, func(w *world) {
 		const idle, lanes = 2000, 16
+		w.limits.Links = idle // so each changed stream may be one too many
+		w.restart(0)
 		for i := range idle {
 			w.streams.Write(fmt.Sprint("jobs/", i), "x")
 		}

@@ -167,6 +167,7 @@ type entry struct {
 	room    int   // for further links, at the last reconciliation
 
 	shortlist *shortlist // nil unless the holder of the lease asks for work; dropped whenever it may be incomplete
+	refile    bool       // the shortlist needs the patterns to be read before the end of the lease
 	leased    bool       // at the last reconciliation
 
 	due     bool // needs a reconciliation
@@ -196,9 +197,9 @@ func (e *entry) sent() string {
 }
 
 // wantsLinks reports whether the dirty streams are linked without waiting for the end of the wake: because there are many, or
-// because they may exceed the limit, which the status must then show.
+// because they may exceed the limit, which the status must then show. A request for work finds that out by itself.
 func (e *entry) wantsLinks() bool {
-	return e.dirty.large() || len(e.dirty.paths) > e.room && len(e.backlog.paths) == 0
+	return e.dirty.large() || len(e.dirty.paths) > e.room && len(e.backlog.paths) == 0 && e.shortlist == nil
 }
 
 // cancel ends the delivery early, or forgets a completed one.

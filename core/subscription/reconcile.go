@@ -21,7 +21,7 @@ type job struct {
 	dirty    dirty
 	backlog  backlog
 	settle   bool // see entry.unsettled
-	refile   bool // the holder of the lease asks for work, so explicit links are followed without waiting for its end
+	refile   bool // see entry.refile
 
 	listed  bool        // the reconciliation has taken its step of a listing; a conflict does not repeat it
 	deleted wake.Blocks // marks of streams that this listing did not find
@@ -120,7 +120,7 @@ func (m *Manager) prepare(ctx context.Context, d *draft, j *job, idle bool) (err
 		j.dirty.widen(linked)
 	}
 	j.backlog, j.listed, j.deleted = j.backlog.adopt(d.head, j.dirty), false, nil
-	if fresh || (idle || j.refile) && j.dirty.scope >= linked {
+	if fresh || j.refile || idle && j.dirty.scope >= linked {
 		patterns, err := d.patterns(ctx)
 		if err != nil {
 			return err

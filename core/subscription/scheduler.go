@@ -231,7 +231,7 @@ func (s *scheduler) begin(e *entry) {
 		s.hints.Unmute()
 		j := job{entry: e, id: e.id, patterns: e.patterns, filed: e.filed, sent: e.sent(), dirty: e.judging, backlog: e.backlog}
 		j.settle, e.unsettled = e.unsettled, false
-		j.refile = e.shortlist != nil
+		j.refile, e.refile = e.refile, false
 		if e.delivery != nil {
 			j.event, j.again = e.delivery.event, e.delivery.again
 		}
@@ -396,7 +396,13 @@ func (m *Manager) unsettle(id string) {
 
 // changed schedules the reconciliation of a subscription that a request or a delivery
 // has, or may have, changed.
-func (m *Manager) changed(id string) { m.tell(func(s *scheduler) { s.review(s.entry(id)) }) }
+func (m *Manager) changed(id string) {
+	m.tell(func(s *scheduler) {
+		e := s.entry(id)
+		e.refile = e.shortlist != nil
+		s.review(e)
+	})
+}
 
 func (s *scheduler) review(e *entry) {
 	e.changed = true

@@ -84,10 +84,13 @@ func (m *Manager) survey(head wake.Subscription) (v survey) {
 			for path := range v.dirty.paths {
 				s.shortlist(e, path)
 			}
-			s.review(e) // see job.refile
 		}
 		if v.list = e.shortlist; v.list != nil {
 			v.paths, v.all = maps.Clone(v.list.paths), time.Since(v.list.scanned) > rescan
+		}
+		if v.all {
+			e.refile = true
+			s.review(e)
 		}
 	})
 	return v
