@@ -59,6 +59,28 @@ func TestBusyStreamsTakeTurnsInBodiesOfLimitedSize(t *testing.T) {
 	})
 }
 
+func TestStreamsThatAReceiverRefusesDoNotKeepOthersOut(t *testing.T) {
+	for _, lease := range []int64{1000, 30_000, 600_000} {
+		inWorld(t, func(w *world) {
+			w.create("s", wake.Config{Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: lease})
+			w.Close()
+			paths := w.writeLong()
+			w.start()
+			seen := make(map[string]bool)
+			for range 10 {
+				d := w.endpoint.Next()
+				for _, s := range d.Streams {
+					seen[s.Path] = true
+				}
+				d.Answer(false, errEndpoint)
+			}
+			if len(seen) != len(paths) {
+				t.Errorf("with a lease of %d ms, ten requests have shown %d of %d streams", lease, len(seen), len(paths))
+			}
+		})
+	}
+}
+
 func TestAWakeEndsOnlyTheReportsOfSkippedBytesThatItHasShown(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.webhook("s", "events/*")

@@ -138,6 +138,9 @@ func (s Subscription) Late(now int64) bool {
 func (s Subscription) Failed(now int64, draw float64) Subscription {
 	s.Attempts++
 	s.NextAttempt = now + Backoff(s.Attempts, draw)
+	if s.Page != (Page{}) { // retries would renew a long lease for ever, and only the next wake has the other streams
+		s.Deadline = min(s.Deadline, now+DeliveryTimeout.Milliseconds())
+	}
 	return s
 }
 
