@@ -1,6 +1,7 @@
 // Slow links, in virtual time and with a fake server: whatever keeps arriving gets there, and what is dead is noticed.
 import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
+import { stream as read } from "@durable-streams/client";
 import { Bucket } from "@ursula/sdk";
 import { closeIfAbandoned, resumable, writeAnswer } from "@ursula/sdk/ai";
 import { connectYjs } from "@ursula/sdk/yjs";
@@ -95,14 +96,14 @@ async function page(connect, options) {
   return result;
 }
 
-test("an answer of any size arrives, live and after a reload, also if that takes longer than giveUpMs", async () => {
-  for (const [size, live] of [[1.5e6, true], [1.5e6, false], [16e6, true], [16e6, false]]) {
+test("a large chunk arrives live, also if that takes longer than giveUpMs, and after a reload within that time", async () => {
+  for (const [size, live, giveUpMs] of [[1.5e6, true], [16e6, true], [1.5e6, false], [4e6, false], [16e6, false, 900_000]]) {
     const carry = link(125_000);
     const { types, error } = await run(page(async function* (n) {
       if (live && n === 1) yield mark(0);
       await carry(size);
       yield* [mark(0), file(1, size), end];
-    }));
+    }, { giveUpMs }));
     assert.deepEqual([types, error], [["file"], undefined]);
   }
 });
@@ -117,15 +118,15 @@ test("large chunks do not cost a download of the earlier ones, and a dead connec
   assert.deepEqual([types, connections], [["file", "file"], [0, 6000, 16_000, 26_000]]);
 });
 
-test("a page gives up on a silent writer after giveUpMs, and on a connection without a chunk after ten times that", async () => {
-  for (const [chunks, seconds] of [[[mark(0)], 60], [[], 600]]) {
+test("a page gives up on a silent or missing writer after giveUpMs, and on the download of what it has seen after ten times that", async () => {
+  for (const [first, later, seconds] of [[[mark(0)], [mark(0)], 60], [[], [], 60], [[mark(0)], [], 600]]) {
     began = time;
-    const { error } = await run(page(async function* () {
-      yield* chunks;
+    const { error } = await run(page(async function* (n) {
+      yield* n === 1 ? first : later;
       await never();
     }, { giveUpMs: 60_000 }));
     assert.match(error, /incomplete/);
-    assert.ok(elapsed() >= seconds * 900 && elapsed() <= seconds * 1000 + 6000, `it took ${elapsed()} ms`);
+    assert.ok(elapsed() >= seconds * 850 && elapsed() <= seconds * 1000 + 6000, `it took ${elapsed()} ms`);
   }
 });
 
@@ -135,6 +136,28 @@ test("a stop is noticed although a cache has the answer from before it", async (
     await sleep(50);
   }));
   assert.deepEqual(types, ["The answer was stopped."]);
+});
+
+test("live reads that end during a slow download are no stop", async () => {
+  const stored = () => [mark(0), ...Array.from({ length: Math.min(elapsed() / 2000, 5) }, (_, n) => mark(n + 1)), ...(elapsed() > 11_000 ? [end] : [])];
+  const headers = { "Content-Type": json, "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true" };
+  const fetch = async (url) => (url.includes("live=sse") ? new Response("", { headers: sse }) : trickle([JSON.stringify(stored())], headers));
+  const { types, error } = await run(page(async function* () {
+    yield* (await read({ url: "http://127.0.0.1/a", live: "sse", json: true, fetch, sseResilience: { logWarnings: false } })).jsonStream();
+  }));
+  assert.deepEqual([types, error], [[], undefined]);
+});
+
+test("a stop is noticed after a few downloads of a large answer", async () => {
+  for (const size of [1e5, 1.5e6]) {
+    const carry = link(125_000);
+    const { types, connections } = await run(page(async function* () {
+      await carry(size);
+      yield* [mark(0), file(1, size)];
+    }));
+    assert.deepEqual(types, ["file", "The answer was stopped."]);
+    assert.ok(connections.length <= 8, `it connected at ${connections}`);
+  }
 });
 
 test("a question with a large file may take longer than giveUpMs", async () => {

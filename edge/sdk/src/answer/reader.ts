@@ -15,18 +15,21 @@ const silenceMs = 3 * heartbeatMs;
 const stepMs = 1000;
 
 /**
- * How much time counts towards giving up while an open connection has had no chunk. The stored chunks come in one response, so either
- * there are none, or their download is under way.
+ * How much time counts towards giving up while an open connection has had no chunk, although an earlier one had. The stored chunks come
+ * in one response, so their download is under way. Without that earlier chunk, there may be none.
  */
 const downloadWeight = 0.1;
 
 /** An end of a connection that comes this soon after its last chunk was part of the same response. */
 const sameResponseMs = 10;
 
+/** The official client begins its live reads while it downloads the stored chunks. In a longer download, they may all have ended. */
+const quickDownloadMs = 50;
+
 export interface ResumeOptions {
   /**
    * How long an answer may make no progress, heartbeats included, before it fails. The default is two minutes. Time in which the page
-   * does not run is not counted, and the download of what is stored may take ten times as long.
+   * does not run is not counted, and once the answer has begun, the download of a large chunk may take ten times as long.
    */
   giveUpMs?: number;
   /** Called with true when the answer is silent for 6 s or reconnecting fails, and with false when that is over. */
@@ -48,8 +51,9 @@ interface Connection {
   readonly reader: ReadableStreamDefaultReader<Stored>;
   /** The read whose result has not been taken. */
   read?: Promise<{ done: boolean; value?: Stored }>;
-  /** It has had a chunk. */
-  begun: boolean;
+  readonly openedAt: number;
+  /** How long its first chunk took, if it has had one. */
+  downloadMs?: number;
   /** It has had a new chunk. */
   fruitful: boolean;
   /** When it was opened, or had its last chunk. */
@@ -71,7 +75,7 @@ export class Reader<C extends Chunk> {
   #beat = 0;
   /** A connection has been open, so the stream has existed. */
   #found = false;
-  /** `#idleMs` when a connection first ended without an error and without a new chunk, if every connection since has done so. */
+  /** When the first connection was opened that ended without an error and without a new chunk, if every one since has done so. */
   #endingSince: number | undefined;
   /** How long it has waited since the last new chunk, while the page was running. */
   #idleMs = 0;
@@ -171,17 +175,20 @@ export class Reader<C extends Chunk> {
 
   /** Returns nothing, and leaves the connection, if that fails, ends or falls silent while the answer may go on. */
   async #receive(connection: Connection): Promise<Stored | undefined> {
-    const weight = connection.begun ? 1 : downloadWeight;
+    const begun = connection.downloadMs !== undefined;
+    const weight = begun || this.#next === 0 ? 1 : downloadWeight;
     const ms = Math.min(this.#patienceMs, Math.max((this.#giveUpMs - this.#idleMs) / weight, silenceMs));
     const read = (connection.read ??= connection.reader.read());
     const next = await this.#wait(ms, read, weight).catch((error: unknown) => { this.#failed(error); });
     if (this.#connection !== connection) return undefined;
     if (next === timedOut) {
-      [this.#endingSince, this.#patienceMs] = [undefined, 2 * this.#patienceMs];
+      if (begun) this.#endingSince = undefined;
+      this.#patienceMs *= 2;
       this.#keep(connection, read);
       this.#report(true);
     } else if (next?.value) {
-      [connection.read, connection.begun, connection.heardAt] = [undefined, true, now()];
+      [connection.read, connection.heardAt] = [undefined, now()];
+      connection.downloadMs ??= connection.heardAt - connection.openedAt;
       return next.value;
     } else {
       if (next && this.#endsClosed(connection)) return stopped;
@@ -205,12 +212,12 @@ export class Reader<C extends Chunk> {
   /**
    * Reports whether the end of a connection shows that the stream is closed. The official client ends in the same way after three short
    * live reads, as from a server that shuts down. So the next connection decides: a closed stream has nothing new, and ends with
-   * its last response. If that response is an older one from a cache, the writer's heartbeats stay away instead.
+   * its last response. If that response is slow, or an older one from a cache, the writer's heartbeats stay away instead.
    */
-  #endsClosed({ fruitful, heardAt }: Connection): boolean {
+  #endsClosed({ fruitful, openedAt, downloadMs = 0, heardAt }: Connection): boolean {
     if (fruitful) return false;
-    this.#endingSince ??= this.#idleMs;
-    return now() - heardAt < sameResponseMs || (this.#next > 0 && this.#idleMs - this.#endingSince >= silenceMs);
+    this.#endingSince ??= openedAt;
+    return (downloadMs < quickDownloadMs && now() - heardAt < sameResponseMs) || (this.#next > 0 && openedAt - this.#endingSince >= silenceMs);
   }
 
   /** Throws if the error shows that the stream was deleted. One that was never found may be yet to be created, as for a queued run. */
@@ -223,7 +230,7 @@ export class Reader<C extends Chunk> {
   #use(stream: ReadableStream<C>): void {
     this.#found = true;
     if (this.#connection) discard(Promise.resolve(stream)); // a silent one is back
-    else this.#connection = { reader: stream.getReader(), begun: false, fruitful: false, heardAt: now() };
+    else this.#connection = { reader: stream.getReader(), openedAt: now(), fruitful: false, heardAt: now() };
   }
 
   /** Asks the backend for a new URL until there is a connection. Returns false if it has no such answer. */
