@@ -4,8 +4,8 @@ export const slowestUpload = 8;
 /** A smaller request that times out has met a dead connection, not a slow one. */
 const largeBytes = 8 << 10;
 
-/** The server itself refuses an upload that is slower by this factor. */
-const maxSlowdown = 256;
+/** The server itself refuses an upload that takes longer. */
+const longestMs = 600_000;
 
 /** Decides how long uploads may take. `fetch` does not show their progress, so the time for a size doubles whenever it was too short. */
 export class Uploads {
@@ -15,11 +15,12 @@ export class Uploads {
 
   /** Returns the milliseconds for so many bytes. */
   allow(size: number): number {
-    return (size / slowestUpload) * (size >= this.#from ? this.#slowdown : 1);
+    const ms = size / slowestUpload;
+    return size >= this.#from ? Math.max(Math.min(ms * this.#slowdown, longestMs), ms) : ms;
   }
 
   timedOut(size: number, allowedMs: number): void {
-    if (size >= largeBytes) [this.#from, this.#slowdown] = [size >> 1, Math.min((2 * allowedMs * slowestUpload) / size, maxSlowdown)];
+    if (size >= largeBytes) [this.#from, this.#slowdown] = [size >> 1, (2 * allowedMs * slowestUpload) / size];
   }
 
   /** `slow` tells whether it has needed the slowdown. */

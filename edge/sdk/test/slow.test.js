@@ -225,6 +225,14 @@ test("an upload gets more time after each timeout, small requests do not, and a 
   assert.equal(await seconds(data), 15);
 });
 
+test("after any outage, an upload waits no longer than the server would", async () => {
+  const stream = bucketOf(never, { timeoutMs: 5000, backoff: { maxRetries: 0 } }).stream("a");
+  const fail = (size) => ((began = time), assert.rejects(run(stream.append(new Uint8Array(size), { contentType: "application/octet-stream" })), { name: "UnknownOutcomeError" }));
+  for (let n = 0; n < 12; n++) await fail(8 << 10);
+  await fail(1e6);
+  assert.equal(Math.round(elapsed() / 1000), 605);
+});
+
 test("a listing and a bootstrap may take longer than timeoutMs, unless they pause for that long", async () => {
   const name = "n".repeat(1000);
   const listing = JSON.stringify({ streams: [{ stream_id: name }], has_more: false });
