@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"ursula/integration/deployment"
@@ -23,7 +25,7 @@ import (
 const (
 	// pythonModules is where `make python-modules` installs the client.
 	pythonModules = "python_modules"
-	// recipeDir has the file that docs/use/python.md shows.
+	// recipeDir has the files that docs/use/python.md shows.
 	recipeDir = "../../docs/examples/python"
 )
 
@@ -107,6 +109,34 @@ func TestPythonRecipeSurvivesFailures(t *testing.T) {
 	python(t, "recipe.py", front.URL+wire.Root+"recipe")
 	if !killed.Load() {
 		t.Error("the server was not killed")
+	}
+}
+
+func TestPythonWorker(t *testing.T) {
+	harness.Parallel(t)
+	python(t, "worker_cases.py", harness.Start(t, harness.Config{}).URL())
+}
+
+// TestPythonWorkerExample runs the page's program until it has printed what the page shows, and then sends SIGTERM.
+func TestPythonWorkerExample(t *testing.T) {
+	harness.Parallel(t)
+	server := harness.Start(t, harness.Config{})
+	example := manual.Read(t, "docs/use/python.md").Section("A worker")
+	cmd := pythonCommand(t, "-u", "-c", strings.ReplaceAll(example[0].Text, "http://127.0.0.1:4437", server.URL()))
+	cmd.Stderr = t.Output()
+	stdout, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	output := make([]byte, len(example[1].Text))
+	if _, err := io.ReadFull(stdout, output); err != nil || string(output) != example[1].Text {
+		t.Errorf("the example printed %q (%v); the page shows %q", output, err, example[1].Text)
+	}
+	if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
+		t.Errorf("after SIGTERM: %v", err)
 	}
 }
 

@@ -1,0 +1,179 @@
+"""Handles each message of some JSON streams: at least once, and in their order."""
+
+import logging
+import math
+import socket
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import quote
+
+import httpx
+
+log = logging.getLogger(__name__)
+
+
+@dataclass
+class Job:
+    """The next message of a stream. Once it is cancelled, it will be repeated."""
+
+    stream: str
+    attempt: int
+    record: dict[str, Any]  # for the server: the attempt, or finally the ack
+    cancelled: threading.Event = field(default_factory=threading.Event)
+    started: bool = False
+
+
+@dataclass
+class Worker:
+    client: httpx.Client
+    root: str
+    name: str
+    pattern: str
+    handler: Callable[[Any, Job], object]
+    lanes: int = 8
+    lease: float = 30
+
+    def __post_init__(self) -> None:
+        self._url = f"{self.root}/__ds/subscriptions/{self.name}"
+        self._jobs: dict[str, Job] = {}
+        self._claim: dict[str, Any] = {}
+        self._changed = threading.Event()
+        self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
+
+    def stop(self, grace: float = 20) -> None:
+        """Start no more jobs, and cancel the running ones after grace seconds."""
+        self._deadline = min(self._deadline, time.monotonic() + grace)
+
+    def run(self) -> None:
+        """Work until stop is called, or the server refuses the subscription."""
+        try:
+            while self._deadline == math.inf or (
+                self._jobs and time.monotonic() < self._deadline
+            ):
+                self._changed.clear()
+                if not self._step():
+                    self._changed.wait(0.5)
+        finally:
+            self._cancel()
+            if self._claim:
+                self._step(done=True)
+
+    def _step(self, done: bool = False) -> bool:
+        """Talk to the server, and report whether more is to be said at once."""
+        if time.monotonic() > self._renewed + self.lease * 2 / 3:
+            self._cancel()  # the lease may end before the next request does
+        try:
+            if self._claim or self._take_lease():
+                return self._report(done)
+        except httpx.TransportError as error:
+            log.warning("the server is away: %r", error)
+        except httpx.HTTPStatusError as error:
+            status, text = error.response.status_code, error.response.text
+            log.warning("the server answered %d %.200s", status, text)
+            if self._claim and status in (401, 409):  # the lease is lost
+                self._claim = {}
+                self._cancel()
+                if "INVALID_OFFSET" in text:  # as after a restore
+                    jobs = self._jobs.items()
+                    self._jobs = {s: j for s, j in jobs if j.record.get("running")}
+            elif status != 429 and status < 500:
+                self._claim = {}
+                raise
+        return False
+
+    def _take_lease(self) -> bool:
+        if not self._subscribed:
+            wakes = f"wakes-{self.name}"
+            self._send("PUT", f"{self.root}/{wakes}", []).raise_for_status()
+            kind = {"type": "pull-wake", "wake_stream": wakes, "start": "beginning"}
+            config = kind | {"pattern": self.pattern}
+            self._send("PUT", self._url, config).raise_for_status()
+            self._subscribed = True
+        terms = {"worker": socket.gethostname(), "lease_ttl_ms": int(self.lease * 1000)}
+        response = self._send("POST", f"{self._url}/claim", terms)
+        if response.status_code == 409:  # there is no work, or another worker has it
+            return False
+        self._claim = response.raise_for_status().json()
+        if "worker-v1" not in self._claim.get("extensions", []):
+            raise RuntimeError("the server lacks the worker extension")
+        return True
+
+    def _report(self, done: bool) -> bool:
+        """Renew or end the lease, record the jobs' states, and take new work."""
+        records = [job.record for job in self._jobs.values()]
+        attempts = [r for r in records if "count" in r]
+        body = {
+            "wake_id": self._claim["wake_id"],
+            "generation": self._claim["generation"],
+            "acks": [r for r in records if "count" not in r],
+            "attempts": [r | {"running": r["running"] and not done} for r in attempts],
+            "done" if done else "list": True,
+        }
+        sent, token = time.monotonic(), f"Bearer {self._claim['token']}"
+        response = self._send("POST", f"{self._url}/ack", body, Authorization=token)
+        reply = response.raise_for_status().json()
+        if done:
+            self._claim = {}
+            return False
+        if (failure := reply.get("failure")) and failure != self._claim.get("failure"):
+            log.error("the subscription has failed: %s", failure["message"])
+        self._renewed = sent
+        self._claim.update(token=reply["token"], failure=failure)
+        for record in records:
+            job = self._jobs[record["stream"]]
+            if job.stream in reply.get("stale", []):  # the stream is gone
+                job.cancelled.set()
+            if not record.get("running"):
+                del self._jobs[job.stream]
+            elif not job.started:  # the attempt is stored, so a crash will count
+                job.started = True
+                threading.Thread(target=self._handle, args=[job], daemon=True).start()
+        for stream in reply["streams"]:
+            if len(self._jobs) < self.lanes and self._deadline == math.inf:
+                self._reserve(stream)
+        return not all(job.started for job in self._jobs.values())
+
+    def _reserve(self, stream: dict[str, Any]) -> None:
+        path, before = stream["path"], stream.get("attempt", {})
+        count = before.get("count", 0) + 1
+        crashes = before.get("crashes", 0) + before.get("running", False)
+        # A job that has seen two crashes may be their cause, so these run one by one.
+        others = (job.record.get("crashes", 0) for job in self._jobs.values())
+        if crashes >= 2 and any(n >= 2 for n in others):
+            return
+        if skipped := stream.get("skipped_bytes"):
+            log.error("%s: %d bytes were trimmed before their turn", path, skipped)
+        at = {"stream": path, "offset": stream["acked_offset"]}
+        record = at | {"count": count, "crashes": crashes, "running": True}
+        self._jobs[path] = Job(path, count, record)
+
+    def _handle(self, job: Job) -> None:
+        record = job.record | {"running": False}
+        try:
+            url = f"{self.root}/{quote(job.stream)}"
+            query = {"offset": record["offset"], "max_bytes": 1}  # one whole message
+            response = self.client.get(url, params=query, timeout=45)
+            for message in response.raise_for_status().json():
+                if not job.cancelled.is_set():
+                    self.handler(message, job)
+            if not job.cancelled.is_set():
+                offset = response.headers["Stream-Next-Offset"]
+                record = {"stream": job.stream, "offset": offset}
+        except BaseException as error:
+            log.exception("%s: attempt %d has failed", job.stream, job.attempt)
+            pause = min(100 * 2 ** (job.attempt - 1), 60_000)
+            record |= {"retry_in_ms": pause, "error": ascii(error)[:256]}
+        job.record = record
+        self._changed.set()
+
+    def _cancel(self) -> None:
+        for job in self._jobs.values():
+            job.cancelled.set()
+
+    def _send(self, method: str, url: str, body: Any, **headers: str) -> httpx.Response:
+        return self.client.request(
+            method, url, json=body, headers=headers, timeout=self.lease / 4
+        )

@@ -1,0 +1,246 @@
+"""Tests the worker of docs/use/python.md. The address of a server is the only argument.
+
+Leases outlast the tests, so that a slow machine causes no retries.
+"""
+
+import faulthandler
+import json
+import logging
+import queue
+import sys
+import threading
+import time
+import unittest
+import uuid
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass, field
+from typing import Any
+from unittest import mock
+
+import httpx
+from worker import Job, Worker
+
+server = sys.argv.pop()
+client = httpx.Client(timeout=None)
+logging.disable()
+
+
+@dataclass
+class Call:
+    """A call of the handler, which lasts until the test ends it."""
+
+    message: Any
+    job: Job
+    result: Future[None] = field(default_factory=Future)
+
+    def finish(self) -> None:
+        self.result.set_result(None)
+
+
+class Link(httpx.BaseTransport):
+    """A worker's network. It notes the acks, and can fail."""
+
+    def __init__(self) -> None:
+        self.acks: queue.Queue[httpx.Request] = queue.Queue()
+        self.faults: list[str] = []
+        self.down, self.refused = False, threading.Event()
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        fault = self.faults.pop() if self.faults else None
+        if self.down or fault == "refuse":
+            self.refused.set()
+            raise httpx.ConnectError("refused")
+        if fault == "503":
+            return httpx.Response(503)
+        response = client.send(request)
+        if request.url.path.endswith("/ack") and response.is_success:
+            self.acks.put(request)
+        if fault == "lose":
+            raise httpx.ReadError("lost")
+        return response
+
+    def renewals(self, count: int) -> httpx.Request:
+        """Wait for so many more acks, and return the last."""
+        while not self.acks.empty():
+            self.acks.get()
+        return [self.acks.get() for _ in range(count)][-1]
+
+
+class Cases(unittest.TestCase):
+    def setUp(self) -> None:
+        faulthandler.dump_traceback_later(90, exit=True)  # shows where a test hangs
+        bucket = f"python-{uuid.uuid4()}"
+        client.put(f"{server}/{bucket}").raise_for_status()
+        self.root = f"{server}/v1/buckets/{bucket}/stream"
+        self.url = f"{self.root}/__ds/subscriptions/w"
+        self.calls: queue.Queue[Call] = queue.Queue()
+        self.link = Link()
+
+    def add(self, stream: str, *messages: object) -> None:
+        client.put(f"{self.root}/jobs/{stream}", json=messages).raise_for_status()
+
+    def handle(self, message: Any, job: Job) -> None:
+        self.calls.put(call := Call(message, job))
+        call.result.result()
+
+    def start(self, lanes: int = 8) -> tuple[Worker, Future[None]]:
+        http = httpx.Client(transport=self.link)
+        worker = Worker(http, self.root, "w", "jobs/*", self.handle, lanes, lease=600)
+        self.addCleanup(worker.stop, 0)
+        return worker, ThreadPoolExecutor().submit(worker.run)
+
+    def expect(self, message: object, attempt: int = 1) -> Call:
+        call = self.calls.get()
+        self.assertEqual((call.message, call.job.attempt), (message, attempt))
+        return call
+
+    def release(self, ack: httpx.Request) -> None:
+        """End the lease of an ack, as its expiry does."""
+        body = {key: json.loads(ack.content)[key] for key in ("wake_id", "generation")}
+        token = {"Authorization": ack.headers["Authorization"]}
+        client.post(f"{self.url}/release", json=body, headers=token).raise_for_status()
+
+    def pending(self) -> dict[str, Any]:
+        streams = client.get(self.url).json()["streams"]
+        return {s["path"]: s for s in streams if "pending_since" in s}
+
+    def test_earlier_messages_come_singly_and_streams_take_turns(self) -> None:
+        self.add("a", [1, 2], None, "a3")
+        self.add("b%20%25%3F", "b1")
+        self.start(lanes=1)
+        messages = []
+        for _ in range(4):
+            messages.append((call := self.calls.get()).message)
+            call.finish()
+        self.assertEqual([m for m in messages if m != "b1"], [[1, 2], None, "a3"])
+        self.assertIn("b1", messages[:3])
+
+    def test_a_long_job_keeps_the_lease_and_blocks_no_new_work(self) -> None:
+        self.add("a", "long", "next")
+        self.start()
+        long = self.expect("long")
+        self.link.renewals(2)
+        self.add("b", "new")
+        self.expect("new").finish()
+        long.finish()
+        self.expect("next")
+
+    def test_a_failure_pauses_only_its_stream(self) -> None:
+        self.add("a", "bad", "next")
+        self.start()
+        self.expect("bad").result.set_exception(SystemExit("\ud800"))
+        again = self.expect("bad", 2)
+        self.add("b", "good")
+        self.expect("good").finish()
+        again.result.set_exception(ValueError("why"))
+        self.expect("bad", 3).finish()
+        self.expect("next")
+        acks = [json.loads(request.content) for request in list(self.link.acks.queue)]
+        failed = [a for ack in acks for a in ack["attempts"] if "error" in a]
+        self.assertEqual([a["retry_in_ms"] for a in failed], [100, 200])
+        self.assertEqual(failed[1]["error"], "ValueError('why')")
+
+    def test_a_stop_acknowledges_what_finishes_and_starts_nothing(self) -> None:
+        self.add("a", 1, 2)
+        worker, running = self.start()
+        call = self.expect(1)
+        worker.stop(600)
+        self.link.renewals(1)
+        call.finish()
+        running.result()
+        self.assertTrue(self.calls.empty())
+        self.start()
+        self.expect(2)
+
+    def test_a_stop_cancels_what_outlasts_the_grace(self) -> None:
+        self.add("a", 1)
+        worker, running = self.start()
+        call = self.expect(1)
+        worker.stop(0)
+        running.result()
+        self.assertTrue(call.job.cancelled.is_set())
+        self.assertEqual(self.pending()["jobs/a"]["attempt"], {"count": 1})
+        self.start()
+        self.expect(1, 2)
+
+    def test_jobs_that_saw_two_crashes_run_one_by_one(self) -> None:
+        self.add("a", "suspect")
+        self.add("b", "suspect")
+        for attempt in (1, 2):
+            worker, running = self.start()
+            self.expect("suspect", attempt)
+            self.expect("suspect", attempt)
+            ack = self.link.renewals(1)
+            self.link.down = True
+            worker.stop(0)
+            running.result()
+            self.release(ack)
+            self.link = Link()
+        self.start()
+        first = self.expect("suspect", 3)
+        self.add("c", "healthy")
+        self.expect("healthy")
+        first.finish()
+        self.expect("suspect", 3)
+
+    def test_failed_requests_repeat_no_job(self) -> None:
+        self.add("a", 1, 2)
+        self.link.faults += ["lose", "refuse"]
+        self.start()
+        call = self.expect(1)
+        self.link.faults += ["lose", "503"]
+        call.finish()
+        self.expect(2)
+
+    def test_a_long_outage_cancels_running_jobs_and_keeps_finished_ones(self) -> None:
+        self.add("a", "finished", "next")
+        self.start()
+        finished = self.expect("finished")
+        self.add("b", "running")
+        running = self.expect("running")
+        ack = self.link.renewals(1)
+        self.link.down = True
+        self.link.refused.wait()
+        finished.finish()
+        while "count" in finished.job.record:
+            time.sleep(0.01)
+        with mock.patch("worker.time") as clock:
+            clock.monotonic = lambda: time.monotonic() + 600
+            running.job.cancelled.wait()
+        self.release(ack)
+        self.link.down = False
+        self.expect("next")
+        running.finish()
+        self.expect("running", 2)
+
+    def test_a_lost_lease_cancels_jobs(self) -> None:
+        self.add("a", 1)
+        self.start()
+        call = self.expect(1)
+        self.release(self.link.renewals(1))
+        call.job.cancelled.wait()
+        call.finish()
+        self.expect(1, 2)
+
+    def test_an_invalid_ack_is_dropped(self) -> None:
+        self.add("a", 1)
+        self.start()
+        call = self.expect(1)
+        ack = self.link.renewals(1)
+        offset = self.pending()["jobs/a"]["acked_offset"]
+        call.job.record = {"stream": "jobs/a", "offset": offset, "closed": True}
+        call.job.cancelled.wait()
+        self.release(ack)
+        self.expect(1, 2)
+
+    def test_deletions_cancel_a_job_and_end_the_worker(self) -> None:
+        self.add("a", 1)
+        _, running = self.start()
+        call = self.expect(1)
+        client.delete(f"{self.root}/jobs/a").raise_for_status()
+        call.job.cancelled.wait()
+        client.delete(self.url).raise_for_status()
+        self.assertIsInstance(running.exception(), httpx.HTTPStatusError)
+
+
+unittest.main()
