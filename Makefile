@@ -93,7 +93,7 @@ cluster: build ## build, then run a cluster of three nodes, or of NODES, and pri
 	exec integration/playground.sh $(BINARY) $(NODES)
 
 .PHONY: example-agent example-inbox example-job example-text
-example-agent: build docs/examples/node_modules/.package-lock.json ## watch an agent that is killed and goes on
+example-agent: build docs/examples/node_modules/.package-lock.json ## watch an agent's runs through a deploy, a kill, retries and stops
 	@docs/examples/run.sh agent
 example-chat: build docs/examples/node_modules/.package-lock.json ## chat with a mock model whose answers survive reloads and crashes
 	@docs/examples/run.sh chat
@@ -235,6 +235,7 @@ kubernetes-tools: helm-tools
 lint-new: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are new since 0.2
 	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-new.sh
 	cd $(SDK) && npm run --silent lint
+	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/chat && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc
 	cd docs/examples/text && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js . && ../../../$(SDK)/node_modules/.bin/tsc

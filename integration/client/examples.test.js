@@ -44,15 +44,11 @@ async function visit(url) {
 
 const shows = (page, selector, text) => page.locator(selector, { hasText: text }).waitFor();
 
-test("an agent's run has each step once, though the agent is killed", async () => {
-  const steps = [];
-  let starts = 0;
-  for await (const line of start("agent")) {
-    if (line.startsWith("(")) starts++;
-    else steps.push(parseInt(line));
-  }
-  expect(steps).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
-  expect(starts).toBeGreaterThan(1);
+test("an agent's runs end as they should, though its workers are replaced and killed", async () => {
+  const lines = [];
+  for await (const line of start("agent")) lines.push(line);
+  expect(lines.flatMap((line) => line.match(/^ {2}=> (\w+)$/)?.[1] ?? [])).toEqual(["stopped", "finished", "finished", "finished", "finished", "stopped"]);
+  expect(lines.join("").match(/\[SIG\w+\]/g)).toEqual(["[SIGTERM]", "[SIGKILL]"]);
 });
 
 test("a job's page shows its end, also to those who come later", async () => {

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { Bucket, signUrl } from "@ursula/sdk";
 import { createServer } from "vite";
-import { think } from "../agent/think.js";
+import { think } from "./think.js";
 
 const { SERVER: server, BACKEND_TOKEN: token, URL_SECRET: secret } = process.env;
 const prefix = "inbox/ann/"; // a real backend takes it from the user's session

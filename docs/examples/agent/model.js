@@ -1,0 +1,33 @@
+// A placeholder that needs no network and no key. For a real answer, give streamText the model of a provider.
+import { setTimeout as pause } from "node:timers/promises";
+import { streamText } from "ai";
+import { MockLanguageModelV3 } from "ai/test";
+
+const reply = "Start at 13:00, see the lighthouse at 14:00, and be back before the tide.";
+let overloaded = true;
+
+/** Its first answer about the weather fails, and it counts without end if it is asked to. */
+async function* speak(question, signal) {
+  yield { type: "text-start", id: "text" };
+  const words = reply.split(" ");
+  const counts = question.includes("Count");
+  for (let n = 0; counts || n < words.length; n++) {
+    await pause(100, undefined, { signal });
+    if (n === 4 && overloaded && question.includes("weather")) {
+      overloaded = false;
+      yield { type: "error", error: new Error("the model is overloaded") };
+      return;
+    }
+    yield { type: "text-delta", id: "text", delta: `${counts ? n + 1 : words[n]} ` };
+  }
+  yield { type: "text-end", id: "text" };
+  yield { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } };
+}
+
+const model = new MockLanguageModelV3({
+  doStream: async ({ prompt, abortSignal }) => ({ stream: ReadableStream.from(speak(prompt[0].content[0].text, abortSignal)) }),
+});
+
+/** The AI SDK turns an error into a chunk and ends the answer as usual. Only a stream that fails is retried, and the worker logs why. */
+export const generate = (prompt, abortSignal) =>
+  streamText({ model, prompt, abortSignal, onError() {} }).toUIMessageStream({ onError(error) { throw error; } });

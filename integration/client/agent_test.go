@@ -1,0 +1,19 @@
+package client
+
+import (
+	"testing"
+
+	"ursula/integration/harness"
+	"ursula/integration/vitest"
+)
+
+// TestAgentExample takes the backend of docs/examples/agent through deploys, crashes, stops and retries.
+func TestAgentExample(t *testing.T) {
+	const tests = 15
+	harness.Parallel(t)
+	server := harness.Start(t, harness.Config{})
+	report := vitest.Run(t, ".", []string{"agent-example.test.js", "--config=examples.config.js", "--maxConcurrency=15"}, harness.URLVar+"="+server.URL())
+	if err := report.Verdict(tests); err != nil {
+		t.Fatal(err)
+	}
+}
