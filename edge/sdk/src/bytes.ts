@@ -2,7 +2,9 @@ export type Bytes = Uint8Array<ArrayBuffer>;
 
 export const encodeText = (text: string): Bytes => new TextEncoder().encode(text);
 
-export const decodeText = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+const decoder = /* @__PURE__ */ new TextDecoder();
+
+export const decodeText = (bytes: Uint8Array): string => decoder.decode(bytes);
 
 /** Returns a copy of the data. Untyped callers may also pass an `ArrayBuffer` or an array of bytes; anything else is a `TypeError`. */
 export function toBytes(data: string | Uint8Array): Bytes {
@@ -40,10 +42,16 @@ export function concat(parts: readonly Uint8Array[]): Bytes {
   return all;
 }
 
+/** Reports whether `bytes` has `pattern` at an index. */
+export function hasAt(bytes: Uint8Array, pattern: Uint8Array, at: number): boolean {
+  for (let i = 0; i < pattern.length; i++) if (bytes[at + i] !== pattern[i]) return false;
+  return true;
+}
+
 /** Returns the first index of `pattern` in `bytes` from `from` on, or -1. */
 export function indexOf(bytes: Uint8Array, pattern: Uint8Array, from: number): number {
   for (let at = from; (at = bytes.indexOf(pattern[0] ?? 0, at)) >= 0; at++) {
-    if (pattern.every((byte, i) => bytes[at + i] === byte)) return at;
+    if (hasAt(bytes, pattern, at)) return at;
   }
   return -1;
 }

@@ -27,9 +27,13 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
     apply(updates) {
       applying = true;
       try {
-        // A batch computes the state once. One by one, concurrent changes of a tree take quadratic time.
-        if (updates.length > 1) doc.importBatch([...updates]);
-        else for (const update of updates) doc.import(update);
+        // An empty document takes over the state of a snapshot, unless that is in a batch.
+        const alone = doc.opCount() === 0 ? 1 : 0;
+        for (const batch of [updates.slice(0, alone), updates.slice(alone)]) {
+          // A batch computes the state once. One by one, concurrent changes of a tree take quadratic time.
+          if (batch.length > 1) doc.importBatch(batch);
+          else for (const update of batch) doc.import(update);
+        }
       } finally {
         applying = false;
       }
@@ -41,7 +45,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
     export: (ranges) => exportRanges(doc, ranges),
     inspect: (update) => inspect(new Doc(), update),
     unobserved: { uncommitted: () => doc.getPendingTxnLength() > 0, count: () => doc.opCount(), version: () => rangesOf(doc.oplogVersion()) },
-    replica: () => replicaOf(new Doc()),
+    replica: () => replicaOf(Doc),
     observe(edited, changed) {
       let count = doc.opCount();
       const poll = (): void => {
@@ -100,13 +104,30 @@ function inspect(empty: LoroDoc, update: Uint8Array): Contents {
   }
 }
 
-function replicaOf(doc: LoroDoc): Replica {
+/** Imports into a detached document only extend its history. But only an attached one takes over a snapshot without decoding all of it. */
+function replicaOf(Doc: new () => LoroDoc): Replica {
+  let [doc, empty] = [new Doc(), true];
   let waiting: { update: Uint8Array; ranges: Ranges }[] = [];
   const awaited = new Ranges();
-  doc.detach(); // imports then only extend the history
+  const encode = (): Uint8Array => {
+    doc.attach(); // otherwise each export would compute the latest state, and then undo that
+    doc.detach();
+    return doc.export({ mode: "snapshot" });
+  };
+  const importFirst = (update: Uint8Array): ImportStatus => {
+    const status = doc.import(update);
+    empty = false;
+    doc.detach();
+    if (!doc.isShallow()) return status;
+    // A shallow document would refuse the history that it lacks. In a detached one, the snapshot waits for that.
+    doc.free();
+    doc = new Doc();
+    doc.detach();
+    return doc.import(update);
+  };
   return {
     apply(update) {
-      const { success, pending } = doc.import(update);
+      const { success, pending } = empty ? importFirst(update) : doc.import(update);
       const ranges = imported(pending);
       if (!awaited.covers(ranges)) waiting.push({ update, ranges });
       awaited.addAll(ranges);
@@ -119,9 +140,9 @@ function replicaOf(doc: LoroDoc): Replica {
       version.free();
       const whole = applied.size >= doc.opCount(); // a snapshot needs no decoding of the history
       const others = rest.empty ? [] : waiting.filter((each) => each.ranges.overlaps(rest)).map(({ update }) => update);
-      return applied.empty ? others : [whole ? doc.export({ mode: "snapshot" }) : exportRanges(doc, applied), ...others];
+      return applied.empty ? others : [whole ? encode() : exportRanges(doc, applied), ...others];
     },
-    encode: () => doc.export({ mode: "snapshot" }),
+    encode,
     waiting() {
       const version = rangesOf(doc.oplogVersion());
       waiting = waiting.filter(({ ranges }) => !version.covers(ranges));

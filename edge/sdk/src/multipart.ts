@@ -1,4 +1,7 @@
-import { type Bytes, decodeText, encodeText, indexOf } from "./bytes.js";
+import { type Bytes, decodeText, encodeText, hasAt, indexOf } from "./bytes.js";
+import { binary } from "./media.js";
+
+const dash = 0x2d;
 
 export interface Part {
   contentType: string;
@@ -12,13 +15,18 @@ export function parseMultipart(contentType: string, body: Bytes): Part[] {
   const delimiter = encodeText(`\r\n--${boundary}`);
   const blankLine = encodeText("\r\n\r\n");
   const parts: Part[] = [];
+  let [headers, type]: [Uint8Array, string] = [blankLine, ""];
   // The first delimiter has no line break before it, and the last one has two dashes after it.
-  for (let at = delimiter.length - 2; decodeText(body.subarray(at, at + 2)) !== "--"; ) {
+  for (let at = delimiter.length - 2; body[at] !== dash || body[at + 1] !== dash; ) {
     const headersEnd = indexOf(body, blankLine, at);
     const end = headersEnd < 0 ? -1 : indexOf(body, delimiter, headersEnd + blankLine.length);
     if (end < 0) throw new Error("a bootstrap is incomplete");
-    const type = /^content-type: *(.*)$/im.exec(decodeText(body.subarray(at, headersEnd)))?.[1];
-    parts.push({ contentType: type ?? "application/octet-stream", data: body.subarray(headersEnd + blankLine.length, end) });
+    // There may be a part for each keystroke, all with the same headers.
+    if (headersEnd - at !== headers.length || !hasAt(body, headers, at)) {
+      headers = body.subarray(at, headersEnd);
+      type = /^content-type: *(.*)$/im.exec(decodeText(headers))?.[1] ?? binary;
+    }
+    parts.push({ contentType: type, data: body.subarray(headersEnd + blankLine.length, end) });
     at = end + delimiter.length;
   }
   return parts;

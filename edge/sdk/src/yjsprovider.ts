@@ -42,17 +42,28 @@ export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: Yj
       const onUpdate = (update: Uint8Array, from: unknown): void => {
         if (from !== origin) edited(update);
       };
+      const listen = (): void => { doc.on("update", onUpdate); };
+      // Yjs encodes an update for each transaction, right after this event, if anybody listens. For a whole document,
+      // that takes almost half as long as loading it. Beside other listeners, leaving would only change their order.
+      const onCleanup = (transaction: Y.Transaction): void => {
+        if (transaction.origin === origin && doc._observers.get("update")?.size === 1) doc.off("update", onUpdate);
+        else listen();
+      };
       const onSubdocUpdate = (_: Uint8Array, __: unknown, subdoc: Y.Doc): void => {
         if (!providers.get(subdoc)) queueMicrotask(changed);
       };
       const onSubdocs = ({ added }: { added: Set<Y.Doc> }): void => {
         for (const subdoc of added) subdoc.on("update", onSubdocUpdate);
       };
-      doc.on("update", onUpdate);
+      listen();
+      doc.on("afterTransactionCleanup", onCleanup);
+      doc.on("afterAllTransactions", listen);
       doc.on("subdocs", onSubdocs);
       onSubdocs({ added: doc.subdocs });
       providers.set(doc, (providers.get(doc) ?? 0) + 1);
       return () => {
+        doc.off("afterTransactionCleanup", onCleanup);
+        doc.off("afterAllTransactions", listen);
         doc.off("update", onUpdate);
         doc.off("subdocs", onSubdocs);
         for (const subdoc of doc.subdocs) subdoc.off("update", onSubdocUpdate);
@@ -65,13 +76,20 @@ export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: Yj
 }
 
 function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
-  const doc = new Y.Doc({ gc, gcFilter });
+  let [doc, empty] = [new Y.Doc({ gc, gcFilter }), true];
   return {
     apply(update) {
+      if (empty) { // the update is usually a whole document, which is too large to decode twice
+        const loaded = new Y.Doc({ gc, gcFilter });
+        Y.applyUpdate(loaded, update);
+        [doc, empty] = [loaded, false];
+        return doc.store.pendingStructs || doc.store.pendingDs ? contentsOf(Y, update) : versionOf(Y, doc);
+      }
       const ranges = contentsOf(Y, update); // Yjs would apply the beginning of a damaged update
       Y.applyUpdate(doc, update);
       return ranges;
     },
+    batch(applyAll) { Y.transact(doc, applyAll, undefined, false); },
     version: () => versionOf(Y, doc),
     export: (ranges) => [exportReceived(Y, doc, ranges)],
     encode: () => Y.encodeStateAsUpdate(doc),

@@ -8,7 +8,7 @@ import { withQuery } from "../urls.js";
 import { type Faults, refusal } from "./faults.js";
 import type { Format } from "./format.js";
 import type { Ledger } from "./ledger.js";
-import { Mirror } from "./mirror.js";
+import { distance, Mirror } from "./mirror.js";
 
 export const replaced = (): Error => refusal(410, "stream-replaced", "the document was deleted, and another stream has its name");
 
@@ -56,7 +56,7 @@ export async function download(stream: Stream, format: Format, ledger: Ledger, f
     faults.report(new Error("skipped the stream's snapshot, which is no document", { cause }));
     return [mirror, updates];
   }
-  if (snapshot) mirror.snapshot = { digest: snapshot.digest, size: snapshot.data.length, updates: 0, bytes: 0 };
+  if (snapshot) mirror.snapshot = { digest: snapshot.digest, size: snapshot.data.length, updates: 0, bytes: distance(snapshot.offset, offset) };
   return [mirror, [...(snapshot ? [snapshot.data] : []), ...mirror.applyMessages(messages, faults.report)]];
 }
 

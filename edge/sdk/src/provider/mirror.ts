@@ -1,4 +1,5 @@
 import { concat, decodeText, encodeText, fromBase64, toBase64 } from "../bytes.js";
+import { isStart } from "../stream.js";
 import type { Replica } from "./crdt.js";
 import { Ranges } from "./ranges.js";
 
@@ -21,6 +22,7 @@ export interface SnapshotAge {
   digest?: string;
   size: number;
   updates: number;
+  /** From the snapshot's offset to the mirror's. Negative while the mirror is behind the snapshot. */
   bytes: number;
   /** There is no snapshot, and retention has deleted the updates before this offset. */
   truncatedAt?: string;
@@ -42,6 +44,12 @@ export const hasPassed = (at: string, offset: string): boolean => offset <= at &
 /** Reports whether the stream up to `b` is known to include the stream up to `a`. */
 export const precedes = (a: Position, b: Position): boolean => a.createdAt === b.createdAt && sameIncarnation(a.offset, b.offset) && a.offset <= b.offset;
 
+/** Returns the number of stored bytes between two offsets. A stream that was migrated from release 0.1 has its position in the second half. */
+export function distance(from: string, to: string): number {
+  const half = isStart(from) && isStart(to) ? 1 : 0;
+  return Number(to.split("_")[half]) - Number(from.split("_")[half]) || 0;
+}
+
 /** A document with what the stream has up to an offset, and nothing else. Snapshots and the stored state are made from it. */
 export class Mirror implements Position {
   /** The operations in the stream, including those that wait for others. */
@@ -49,44 +57,79 @@ export class Mirror implements Position {
   snapshot: SnapshotAge = { size: 0, updates: 0, bytes: 0 };
   /** The server no longer has the offset. */
   stale = false;
+  /** By how many bytes the encoded document was smaller than the snapshot at the last `measure`. */
+  shrunk = 0;
+  /** The number of operations in messages since the last `measure`. */
+  unmeasured = 0;
+  #offset: string;
+  #refreshed = false;
 
   constructor(
     readonly replica: Replica,
-    public offset: string,
+    offset: string,
     readonly createdAt: string | undefined,
-  ) {}
+  ) {
+    this.#offset = offset;
+  }
 
-  /** Throws if the bytes are no update. */
-  apply(update: Uint8Array): void {
-    this.received.addAll(this.replica.apply(update));
+  get offset(): string {
+    return this.#offset;
+  }
+
+  set offset(next: string) {
+    this.snapshot.bytes += Math.max(distance(this.#offset, next), 0);
+    this.#offset = next;
+  }
+
+  /** Returns the update's operations. Throws if the bytes are no update. */
+  apply(update: Uint8Array): Ranges {
+    this.#refreshed = false;
+    const ranges = this.replica.apply(update);
+    this.received.addAll(ranges);
+    return ranges;
+  }
+
+  /** Encodes the document to learn its size. An update does not show how many bytes it deletes. */
+  measure(): void {
+    this.unmeasured = 0;
+    this.shrunk = Math.max(this.snapshot.size - this.replica.encode().length, 0);
   }
 
   /** Applies messages of the stream, and returns their updates. Every client skips the same ones that are no updates. */
   applyMessages(messages: readonly unknown[], report: (error: unknown) => void): Uint8Array[] {
     const [updates, causes]: [Uint8Array[], unknown[]] = [[], []];
-    for (const message of messages) {
-      if (message === filler) {
-        this.snapshot.gap = true;
-        continue;
+    const applyAll = (): void => {
+      for (const message of messages) {
+        try {
+          if (message === filler) this.snapshot.gap = true;
+          else updates.push(this.#applyMessage(message));
+        } catch (cause) {
+          causes.push(cause);
+        }
       }
-      try {
-        if (typeof message !== "string" && !(message instanceof Uint8Array)) throw new TypeError("it is neither a string nor a frame");
-        this.snapshot.bytes += message.length;
-        const update = typeof message === "string" ? fromBase64(message) : message;
-        this.apply(update);
-        updates.push(update);
-      } catch (cause) {
-        causes.push(cause);
-      }
+    };
+    try {
+      if (this.replica.batch) this.replica.batch(applyAll);
+      else applyAll();
+    } catch (cause) {
+      causes.push(cause); // a damaged update can also fail the end of its batch
     }
     this.snapshot.updates += messages.length;
     if (causes.length > 0) report(new TypeError(`skipped ${String(causes.length)} message(s) of the stream that are no updates`, { cause: causes[0] }));
     return updates;
   }
 
+  #applyMessage(message: unknown): Uint8Array {
+    if (typeof message !== "string" && !(message instanceof Uint8Array)) throw new TypeError("it is neither a string nor a frame");
+    const update = typeof message === "string" ? fromBase64(message) : message;
+    this.unmeasured += this.apply(update).size;
+    return update;
+  }
+
   /** Adds the operations that the CRDT derives from others, such as the deletion of a value that lost a conflict. */
   refresh(): void {
-    this.received.addAll(this.replica.version());
+    if (!this.#refreshed) this.received.addAll(this.replica.version());
+    this.#refreshed = true;
   }
 
   /** Returns the state for a storage: the encoded document, a `Checkpoint` in JSON, its length in 4 bytes, big-endian, and the mark. */

@@ -39,9 +39,9 @@ export interface ProviderOptions {
   /** Create the stream if there is none and this copy has never seen one. The default is true. */
   create?: boolean;
   /**
-   * The number of updates after which a client that writes publishes a snapshot; `Infinity` is never. By default it does when the
-   * updates are as large as the last snapshot, and at least 16 KiB. The first snapshot is published at once. In a document of the
-   * official `YjsProvider`, a client that only reads publishes them too.
+   * The number of updates after which a client that writes publishes a snapshot; `Infinity` is never. By default it does when new
+   * clients would download too much besides the document: between 12 and 64 KiB, or a sixteenth of a large one. The first snapshot is published at once.
+   * In a document of the official `YjsProvider`, a client that only reads publishes them too.
    */
   snapshotEvery?: number;
   /** Delete the updates before each snapshot. It takes the `delete` permission. */

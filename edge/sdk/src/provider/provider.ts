@@ -160,6 +160,7 @@ export class Provider {
     }
     this.#listeners.abort();
     const leaving = this.#presence?.stop();
+    session.leave();
     const [{ failures }, drain] = [faults, new Scope()];
     const cancel = watchdog(drainMs, () => { drain.abort(); });
     const hopeful = (): boolean => faults.failures === failures && (session.phase !== "offline" || outbox.some((entry) => entry.stored === "no"));

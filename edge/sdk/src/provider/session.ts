@@ -62,7 +62,7 @@ export class Session {
     this.#snapshots = new Snapshots(this.#stream, options, faults, () => { this.reconnect(); });
     this.#uploader = new Uploader(this.#stream, ledger, faults, () => {
       this.#snapshots.takeOn();
-      this.#considerSnapshot();
+      this.#snapshots.consider("own");
     });
   }
 
@@ -117,6 +117,11 @@ export class Session {
       await sleep(0); // the phase changes meanwhile
     }
     return false;
+  }
+
+  /** Starts what should not be left to other clients. It counts as `writing`. */
+  leave(): void {
+    this.#snapshots.leave();
   }
 
   stop(): void {
@@ -199,11 +204,12 @@ export class Session {
       this.faults.changed.notify();
       return;
     }
+    const own = this.#format.foreignWriters || this.ledger.outbox.size > 0;
     this.ledger.receive(mirror, messages, offset);
     [this.upToDate, this.closed] = [upToDate || closed, closed];
     if (messages.length > 0) this.copy?.syncSoon();
     if (this.#format.foreignWriters && (messages.length > 0 || this.phase !== "online")) this.#snapshots.takeOn();
-    this.#considerSnapshot();
+    this.#snapshots.consider(own ? "own" : "others");
     this.faults.changed.notify();
   }
 
@@ -218,8 +224,9 @@ export class Session {
     this.faults.set("read", undefined);
     if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
     this.#enter("online");
-    this.#considerSnapshot();
-    await this.#uploader.run({ format: this.#format, identity }, signal).catch((error: unknown) => {
+    const to = { format: this.#format, identity };
+    this.#snapshots.start({ ...to, mirror, signal, unread: () => this.ledger.outbox.acknowledged.size > 0 });
+    await this.#uploader.run(to, signal).catch((error: unknown) => {
       throw isRefusal(error) ? new Reconnect() : error;
     });
   }
@@ -235,11 +242,6 @@ export class Session {
       await new Condition().wait(signal, this.#stream.backoff.maxDelay, false);
       if (this.#attempt.signal === signal) await this.probe();
     }
-  }
-
-  #considerSnapshot(): void {
-    const { mirror, identity } = this.ledger;
-    if (mirror && this.phase === "online") this.#snapshots.consider(mirror, { format: this.#format, identity }, this.#attempt.signal);
   }
 
   async #recover(error: unknown, failures: number): Promise<void> {

@@ -5,11 +5,23 @@ import { extensionUrl } from "../urls.js";
 import { sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
-import type { Mirror } from "./mirror.js";
+import { distance, type Mirror } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 
-/** By default no snapshot replaces fewer bytes of updates. */
-const minBytes = 16 << 10;
+/** What a new client may always download in excess of the document. */
+const minBytes = 12 << 10;
+
+/** A new client applies this many bytes of keystrokes in a few tens of milliseconds. */
+const quickBytes = 64 << 10;
+
+/**
+ * Returns the excess at which a snapshot of this size is replaced. A quarter bounds a new client's download, `quickBytes` its time,
+ * and a sixteenth what the writers of a large document upload.
+ */
+const allowance = (size: number): number => Math.max(minBytes, Math.min(size / 4, quickBytes), size / 16);
+
+/** Returns a pause that is long against the time to encode a document of this size, and differs between clients. */
+const pauseMs = (size: number): number => (1000 + size / 256) * (1 + Math.random());
 
 /** The pause after a refused snapshot. It doubles with each refusal in a row, up to an hour. */
 const refusedPauseMs = 10_000;
@@ -17,8 +29,34 @@ const refusedPauseMs = 10_000;
 /** Marks a snapshot as made from a mirror, and so as complete. */
 const contentType = "application/octet-stream; mirror=1";
 
-/** Publishes snapshots of the mirror, if this client is responsible for updates. By default they cost no more bytes than the updates do. */
+/** Where a session publishes, until the signal aborts. */
+export interface Target extends Destination {
+  mirror: Mirror;
+  signal: AbortSignal;
+  /** Reports whether the stream has updates of this client that the mirror has not read yet. */
+  unread(): boolean;
+}
+
+/**
+ * Why a snapshot is considered.
+ *
+ * - `others`: updates of others have arrived. Their writers get time to publish first.
+ * - `own`: the updates may be this client's.
+ * - `idle`: no more updates are expected for now, so the document is measured however few there were.
+ */
+type Occasion = "others" | "own" | "idle";
+
+/**
+ * Publishes snapshots of the mirror, if this client is responsible for updates. By default one is due when the excess reaches the
+ * `allowance`. The excess is the updates after the snapshot, and the bytes by which the document has shrunk.
+ */
 export class Snapshots {
+  /** Clients that write at the same time should not find a snapshot due at the same time. */
+  readonly #share = 1 - Math.random() / 5;
+  #target: Target | undefined;
+  #pause: Timer | undefined;
+  #leaving = false;
+  #repeatedBytes = 0; // of the waiting updates that followed the last snapshot, and would follow the next
   #responsible = false;
   #busy = false;
   #refusals = 0;
@@ -57,15 +95,46 @@ export class Snapshots {
       if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
     });
     if (mirror.snapshot.gap || response?.headers.get("Content-Type") !== contentType || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
-    else if (digest !== mirror.snapshot.digest) mirror.snapshot = { digest, size: Number(response.headers.get("Content-Length")) || minBytes, updates: 0, bytes: 0 };
+    else if (digest !== mirror.snapshot.digest) {
+      mirror.snapshot = { digest, size: Number(response.headers.get("Content-Length")) || minBytes, updates: 0, bytes: distance(snapshotOffset, mirror.offset) };
+      [mirror.shrunk, mirror.unmeasured] = [0, Infinity];
+    }
     return false;
   }
 
+  /** Begins to publish to this target. */
+  start(target: Target): void {
+    this.#target = target;
+    this.consider("own");
+  }
+
+  /** Ends all pauses, because this client will not be there after them. */
+  leave(): void {
+    this.#leaving = true;
+    this.consider("idle");
+  }
+
   /** Publishes in the background for as long as a snapshot is due. */
-  consider(mirror: Mirror, to: Destination, signal: AbortSignal): void {
-    if (this.#busy || signal.aborted || !this.#due(mirror)) return;
+  consider(occasion: Occasion): void {
+    const target = this.#target;
+    if (!target || target.signal.aborted || this.#busy || !this.#possible(target.mirror)) return;
+    const { mirror, signal } = target;
+    const [due, bySize] = [this.#due(mirror), this.options.snapshotEvery === undefined && mirror.snapshot.size > 0];
+    if (this.#leaving) occasion = "idle";
+    // In text, an operation deletes a few bytes at most. One that deletes a large value is noticed after a pause.
+    const measure = bySize && !due && mirror.unmeasured > (occasion === "idle" ? 0 : allowance(mirror.snapshot.size) / 8);
+    if (bySize && (occasion === "others" || !(due || measure))) {
+      if (due && this.#pause) return;
+      this.#pause?.cancel();
+      this.#pause = !due && mirror.unmeasured === 0 ? undefined : new Timer(pauseMs(mirror.snapshot.size), () => {
+        this.#pause = undefined;
+        this.consider("idle");
+      }, false);
+      return;
+    }
+    if (!due && !measure) return;
     this.#busy = true;
-    void this.#publish(mirror, to, signal).then(() => (this.#refusals = 0), async (error: unknown) => {
+    void this.#publish(target, measure).catch(async (error: unknown) => {
       if (hasStatus(error, 409)) return; // another client was first
       this.#responsible = true;
       if (signal.aborted) return;
@@ -76,35 +145,47 @@ export class Snapshots {
       if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
     }).finally(() => {
       this.#busy = false;
+      this.consider("own");
       this.faults.changed.notify();
-      new Timer(0, () => { this.consider(mirror, to, signal); }, false);
     });
   }
 
-  #due({ received, snapshot: { size, updates, bytes, gap } }: Mirror): boolean {
-    const every = this.options.snapshotEvery;
+  #possible({ received, snapshot: { updates, bytes, gap } }: Mirror): boolean {
     if (gap || received.empty) return false; // a stream without a single operation may be no document
-    if (!this.#responsible || updates === 0 || every === Infinity || now() < this.#notBefore) return false;
-    if (size === 0) return true; // a bucket's retention stops only at a snapshot
-    return every === undefined ? bytes >= Math.max(size, minBytes) : updates >= every;
+    return this.#responsible && (updates > 0 || bytes > 0) && this.options.snapshotEvery !== Infinity && now() >= this.#notBefore;
   }
 
-  async #publish(mirror: Mirror, { format, identity: identityMatch }: Destination, signal: AbortSignal): Promise<void> {
+  #due({ shrunk, snapshot: { size, updates, bytes } }: Mirror): boolean {
+    const every = this.options.snapshotEvery;
+    if (size === 0) return true; // a bucket's retention stops only at a snapshot
+    if (every !== undefined) return updates >= every;
+    return bytes > 0 && bytes + shrunk >= this.#share * allowance(size) + 2 * this.#repeatedBytes;
+  }
+
+  async #publish(target: Target, measure: boolean): Promise<void> {
+    const { mirror, format, identity: identityMatch, signal } = target;
+    if (measure) mirror.measure();
+    if (!this.#due(mirror)) return;
     this.#responsible = false;
     if (!(await this.note(mirror, await this.stream.head({ signal }), signal))) { // another client was first, or retention
       if (mirror.stale) this.onStale();
+      else this.#responsible = true; // its snapshot may be older than this client's updates
       return;
     }
     if (mirror.snapshot.gap) return;
+    const unread = target.unread();
     const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting()];
     const repeated = format.encode(waiting);
+    [mirror.shrunk, mirror.unmeasured] = [Math.max(before.size - state.length, 0), 0];
     // The state lacks these updates, so they must follow it in the stream.
     if (waiting.length > 0) await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the deleted updates download this snapshot, and upload what it lacks.
     const digest = await this.stream.publishSnapshot(offset, state, { contentType: before.truncatedAt === undefined ? contentType : undefined, signal });
-    const size = state.length + (waiting.length > 0 ? 2 * repeated.length : 0);
-    const { updates, bytes } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
-    mirror.snapshot = { ...mirror.snapshot, digest, size, updates: updates - before.updates, bytes: bytes - before.bytes, truncatedAt: undefined };
+    const { updates } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
+    mirror.snapshot = { ...mirror.snapshot, digest, size: state.length, updates: updates - before.updates, bytes: distance(offset, mirror.offset), truncatedAt: undefined };
+    [mirror.shrunk, this.#repeatedBytes] = [0, waiting.length > 0 ? repeated.length : 0];
+    this.#responsible ||= unread;
     if (this.options.trim) await this.stream.trim(offset, { signal }).catch((error: unknown) => { if (!hasStatus(error, 409)) throw error; });
+    this.#refusals = 0;
   }
 }

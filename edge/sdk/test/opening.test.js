@@ -1,0 +1,129 @@
+// What it costs a new client to open a document, and what writers pay for that.
+import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
+import { test } from "node:test";
+import { LoroDoc } from "loro-crdt";
+import { base64, kinds, openDocument, read, readAnew } from "./documents.js";
+import { bucket, create, fresh, json, until } from "./setup.js";
+
+const noise = (length) => randomBytes((length * 3) / 4).toString("base64");
+
+// Returns the sizes of a bootstrap's snapshot and updates, before compression.
+async function sizes(stream) {
+  const { snapshot, messages } = await stream.bootstrap();
+  return { snapshot: snapshot?.data.length ?? Infinity, updates: messages.join("").length };
+}
+
+for (const [name, kind] of Object.entries(kinds)) {
+  // Opens a new document with this content, and returns after its first snapshot.
+  async function begin(t, fill) {
+    const [stream, published] = [bucket.stream(fresh()), []];
+    const writer = openDocument(t, kind, stream, { intercept: (_, { method, body }) => void (method === "PUT" && body && published.push(body.length)) });
+    fill(writer.doc);
+    await until(async () => (await writer.provider.flush(), (await stream.head()).snapshotOffset));
+    published.length = 0;
+    return { stream, published, ...writer };
+  }
+
+  async function untilSmall(stream, doc) {
+    const encoded = kind.encode(doc).length;
+    await until(async () => {
+      const { snapshot, updates } = await sizes(stream);
+      return updates <= 64 << 10 && snapshot + updates <= Math.max(1.5 * encoded, encoded + (16 << 10));
+    });
+  }
+
+  test(`${name}: snapshots keep the updates of a large document few, and cost a bounded multiple of them`, async (t) => {
+    const { stream, doc, provider, published, traffic } = await begin(t, (empty) => kind.type(empty, noise(300_000)));
+    const before = traffic.sent;
+    for (let round = 0; round < 5; round++) {
+      for (let n = 0; n < 50; n++) kind.type(doc, noise(300));
+      await provider.flush();
+      await untilSmall(stream, doc);
+    }
+    const snapshots = published.reduce((sum, size) => sum + size, 0);
+    assert.ok(snapshots <= 20 * (traffic.sent - before - snapshots), String(published));
+    assert.equal(await readAnew(t, kind, stream), read(doc));
+  });
+
+  test(`${name}: a deletion that shrinks the document is followed by a snapshot`, async (t) => {
+    const { stream, doc, provider } = await begin(t, (empty) => kind.type(empty, noise(100_000)));
+    doc.getText("t").delete(0, 99_000);
+    await provider.flush();
+    await untilSmall(stream, doc);
+  });
+
+  test(`${name}: so is the deletion of one large value, whether its writer stays or leaves`, async (t) => {
+    await Promise.all(["flush", "destroy"].map(async (end) => {
+      const { stream, doc, provider } = await begin(t, (empty) => empty.getMap("m").set("file", noise(100_000)));
+      doc.getMap("m").delete("file");
+      await provider[end]();
+      await untilSmall(stream, doc);
+    }));
+  });
+
+  test(`${name}: a writer counts the updates that others have left after their snapshot`, async (t) => {
+    const { stream, doc, provider, published } = await begin(t, (empty) => kind.type(empty, "a"));
+    const next = openDocument(t, kind, stream);
+    await next.provider.loaded;
+    kind.type(doc, noise(12_000));
+    await until(async () => published.length > 0 && (await sizes(stream)).updates === 0);
+    kind.type(doc, noise(6000));
+    await provider.flush();
+    await provider.destroy();
+    await until(() => read(next.doc) === read(doc));
+    assert.ok((await sizes(stream)).updates >= 8000);
+    kind.type(next.doc, noise(4000));
+    await until(async () => (await sizes(stream)).updates === 0);
+  });
+}
+
+// Returns a stream with this snapshot of the document, and then three keystrokes.
+async function withSnapshot(kind, doc, snapshot) {
+  const [stream, updates] = [await create(fresh(), json, `[${base64(kind.encode(doc))}]`), []];
+  await stream.publishSnapshot((await stream.head()).offset, snapshot);
+  kind.record(doc, (update) => updates.push(base64(update)));
+  for (const letter of "xyz") kind.type(doc, letter);
+  await until(() => updates.length === 3);
+  await stream.append(`[${updates.join()}]`, { contentType: json });
+  return stream;
+}
+
+test("yjs: opening does not encode the document again, and an observer's edit meanwhile is uploaded", async (t) => {
+  const { yjs } = kinds;
+  const [author, doc] = [yjs.create(), yjs.create()];
+  yjs.type(author, noise(4000));
+  const stream = await withSnapshot(yjs, author, yjs.encode(author));
+  const emit = t.mock.method(doc, "emit");
+  doc.getText("t").observe((_, { local }) => local || yjs.type(doc, "!"));
+  const { provider } = openDocument(t, yjs, stream, { doc });
+  await provider.flush();
+  const encoded = emit.mock.calls.filter(({ arguments: [event] }) => event === "update").map(({ arguments: [, [update]] }) => update.length < 100);
+  assert.deepEqual([encoded, await readAnew(t, yjs, stream)], [[true], `${read(author)}!`]);
+});
+
+test("loro: the document and its mirror take over a snapshot's state, instead of computing it", async (t) => {
+  const { loro } = kinds;
+  const [author, imports] = [loro.create(), []];
+  loro.type(author, noise(4000));
+  const snapshot = loro.encode(author);
+  class Doc extends LoroDoc {
+    import(bytes) {
+      if (bytes.length === snapshot.length) imports.push({ detached: this.isDetached() });
+      return super.import(bytes);
+    }
+  }
+  const { doc, provider } = openDocument(t, loro, await withSnapshot(loro, author, snapshot), { doc: new Doc() });
+  await provider.loaded;
+  assert.deepEqual([imports, read(doc)], [[{ detached: false }, { detached: false }], read(author)]);
+});
+
+test("loro: a stranger's shallow snapshot does not make the history count as uploaded", async (t) => {
+  const { loro } = kinds;
+  const author = loro.create();
+  for (const letter of "abc") loro.type(author, letter);
+  const stream = await withSnapshot(loro, author, author.export({ mode: "shallow-snapshot", frontiers: author.oplogFrontiers() }));
+  const { provider, traffic } = openDocument(t, loro, stream, { doc: author, snapshotEvery: Infinity });
+  await provider.flush();
+  assert.deepEqual([traffic.sent > 0, await readAnew(t, loro, stream)], [true, "abcxyz"]);
+});
