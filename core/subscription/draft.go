@@ -195,7 +195,7 @@ func (m *Manager) blank(a *allowance) *draft {
 // a conflict it begins again. Then it schedules a reconciliation. If stage returns an
 // error, nothing is committed.
 func (m *Manager) change(ctx context.Context, id string, stage func(*draft) error) error {
-	committed, err := m.update(ctx, id, stage)
+	committed, err := m.update(ctx, id, m.insisting(id, stage))
 	if committed {
 		m.changed(id)
 	}

@@ -183,9 +183,10 @@ type entry struct {
 	failing    bool // the record has a failure
 	counted    bool // in Manager.failed
 
-	delivery *delivery
-	timer    *time.Timer
-	reports  *rate.Limiter // nil before the first
+	delivery  *delivery
+	timer     *time.Timer
+	reports   *rate.Limiter // nil before the first
+	contended time.Time     // until then reports wait for a contender
 }
 
 // sent returns the id of the wake that this process has sent or is sending.

@@ -47,7 +47,7 @@ func (m *Manager) reconcile(j job) (o outcome, err error) {
 		}
 		m.tell(func(*scheduler) { j.entry.shortlist = nil })
 	}
-	o.committed, err = m.update(m.ctx, j.id, func(d *draft) error {
+	o.committed, err = m.update(m.ctx, j.id, m.insisting(j.id, func(d *draft) error {
 		now := m.now()
 		if head, changed := d.head.Bounded(now); changed { // stored, or it would recede with each reconciliation
 			d.set(head)
@@ -56,7 +56,7 @@ func (m *Manager) reconcile(j job) (o outcome, err error) {
 		err := m.stage(m.ctx, d, &j, &o)
 		o.head, o.filed = d.head, j.filed
 		return err
-	})
+	}))
 	return o, err
 }
 

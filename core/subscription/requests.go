@@ -349,7 +349,9 @@ func (d *draft) linkExplicit(ctx context.Context, paths []string) error {
 func (m *Manager) Delete(ctx context.Context, id string) error {
 	a := &allowance{memory: m.memory}
 	defer a.release()
+	c := contender{manager: m, id: id}
 	for range maxConflicts {
+		c.begin()
 		record, version, err := m.metadata.Get(ctx, Home(id), headKey(id))
 		if err != nil || version == 0 {
 			return wrap("read", err)

@@ -231,7 +231,7 @@ func (m *Manager) reserveReport(id string, urgent bool) (wait time.Duration, err
 			return
 		}
 		turn := e.reports.Reserve()
-		if wait = turn.Delay(); wait > maxReportWait {
+		if wait = max(turn.Delay(), time.Until(e.contended)); wait > maxReportWait {
 			turn.Cancel()
 			wait, err = 0, ErrTooFast
 		}
