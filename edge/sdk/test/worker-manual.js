@@ -350,3 +350,62 @@ test("onError hears of a subscription that cannot wake, and of its deletion", as
   await assert.rejects(worker.done, { code: "subscription-not-found" });
   assert.equal(worker.errors.at(-1).error.code, "subscription-not-found");
 });
+
+test("a handler may throw anything", async (t) => {
+  const id = await subscribe();
+  const thrown = [...[null, ["invalid"], 404].map((message) => Object.assign(new Error(), { message })), Object.create(null)];
+  for (const n of thrown.keys()) await create(`${id}/${n}`, json, String(n));
+  const worker = start(t, id, { handler: ({ messages: [n], attempt }) => attempt === 1 && Promise.reject(thrown[n]) });
+  for (const n of thrown.keys()) await acknowledged(id, `${id}/${n}`);
+  assert.deepEqual(new Set(worker.errors.map(({ error }) => error)), new Set(thrown));
+});
+
+test("a fork that is made again has the offset of its predecessor, but not its attempts", async (t) => {
+  for (const newLease of [false, true]) {
+    const id = await subscribe();
+    const name = `${id}/fork`;
+    await create(`${id}-source`, json, "0");
+    async function fork(message) {
+      await call("DELETE", name);
+      await fetch(`${server}/v1/stream/${name}`, { method: "PUT", headers: { Authorization: `Bearer ${token}`, "Stream-Forked-From": `/v1/stream/${id}-source` } });
+      await call("POST", name, message);
+    }
+    await fork("bad");
+    const claim = await (await call("POST", `__ds/subscriptions/${id}/claim`, { worker: "earlier" })).json();
+    const attempts = [{ stream: name, offset: claim.streams[0].acked_offset, count: 9, retry_in_ms: 3_600_000 }];
+    await fetch(`${server}/v1/stream/__ds/subscriptions/${id}/ack`, {
+      method: "POST", headers: { Authorization: `Bearer ${claim.token}` }, body: JSON.stringify({ wake_id: claim.wake_id, generation: claim.generation, attempts, done: true }),
+    });
+    let replaced;
+    const worker = start(t, id, {
+      async fetch(url, init) {
+        if (String(url).endsWith("/ack") && !replaced) {
+          await (replaced = fork("good"));
+          if (newLease) await fetch(String(url).replace(/ack$/, "release"), init);
+        }
+        return fetch(url, init);
+      },
+    });
+    await until(() => worker.batches.length > 0);
+    assert.deepEqual([worker.batches[0].messages, worker.batches[0].attempt], [["good"], 1]);
+  }
+});
+
+test("a running handler keeps its lease while the server cannot read the subscription's streams", async (t) => {
+  const id = await subscribe();
+  await create(`${id}/a`, json, "1");
+  let [outage, refused, renewed] = [false, 0, 0];
+  const worker = start(t, id, {
+    handler: async () => ((outage = true), await until(() => refused >= 3), (outage = false)),
+    fetch(url, init) {
+      if (!outage || !String(url).endsWith("/ack")) return fetch(url, init);
+      const { acks = [], attempts = [], list } = JSON.parse(init.body);
+      if (!list && acks.length + attempts.length === 0) return renewed++, fetch(url, init);
+      refused++;
+      return Response.json({ code: "unavailable" }, { status: 503, headers: { "Content-Type": "application/problem+json" } });
+    },
+  });
+  await acknowledged(id, `${id}/a`);
+  assert.ok(renewed >= 2, `${renewed} renewals`);
+  assert.deepEqual(worker.batches.map(({ attempt }) => attempt), [1]);
+});

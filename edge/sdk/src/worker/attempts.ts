@@ -1,6 +1,5 @@
 // What is known about the handler's calls at one position of a stream, and when the next one may start.
 import { now } from "../clock.js";
-import { asError } from "../errors.js";
 
 const firstPauseMs = 100;
 const longestPauseMs = 60_000;
@@ -38,7 +37,16 @@ export const started = (before: Attempts): Attempts => ({ ...before, count: befo
 /** `failures` also counts the reads that have failed, which are no calls. */
 export function failed(attempts: Attempts, failures: number, error: unknown): Attempts {
   const pause = Math.min(firstPauseMs * 2 ** (Math.max(failures, attempts.count) - 1), longestPauseMs);
-  return { ...attempts, running: false, due: now() + pause, error: asError(error).message.slice(0, errorLength) };
+  return { ...attempts, running: false, due: now() + pause, error: describe(error).slice(0, errorLength) };
+}
+
+/** A handler may throw anything, also an error whose message is not text. */
+function describe(error: unknown): string {
+  try {
+    return String(error instanceof Error ? error.message : error);
+  } catch {
+    return "";
+  }
 }
 
 /**

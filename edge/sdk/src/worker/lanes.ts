@@ -5,7 +5,7 @@ import type { Batch } from "../live.js";
 import { escapeName } from "../urls.js";
 import { abortable, Condition } from "../wait.js";
 import { type Attempts, crashed, failed, fromJson, started } from "./attempts.js";
-import { type Ack, type Claim, type ClaimedStream, type Holder, Lease, pollMs } from "./lease.js";
+import { type Ack, type Claim, type ClaimedStream, type Holder, isExtended, Lease, pollMs } from "./lease.js";
 import type { Work, WorkOptions } from "./options.js";
 import { type Cursor, Queue } from "./queue.js";
 import { pastTrim, readWork } from "./read.js";
@@ -101,7 +101,7 @@ export class Lanes<T> {
       if (ack?.from === stream.acked_offset && !stream.skipped_bytes) finished.push(ack);
       else pending.push(stream);
     }
-    const queue = new Queue(pending, this.#last?.queue);
+    const queue = new Queue(pending, isExtended(claim), this.#last?.queue);
     const holder: Holder = {
       listEveryMs: () => (stop.aborted ? Infinity : queue.healthy), // a long queue needs no news for a while
       onList: ({ streams = [], failure }) => {
@@ -110,6 +110,7 @@ export class Lanes<T> {
         this.#changed.notify();
       },
       onError: report,
+      isCalling: () => [...this.#turns.values()].some((turn) => turn.called && turn.term.queue === queue),
     };
     const lease = new Lease(connection, `${url}/ack`, claim, sentAt, holder);
     const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0 });

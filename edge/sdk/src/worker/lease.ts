@@ -1,6 +1,6 @@
 import { now, Timer, watchdog } from "../clock.js";
 import type { Connection } from "../connection.js";
-import { hasCode } from "../errors.js";
+import { hasCode, isTemporary } from "../errors.js";
 import { json } from "../media.js";
 import { bodyHas } from "../proofs.js";
 import type { Wake } from "../subscription.js";
@@ -16,6 +16,8 @@ export interface Claim extends Wake {
   lease_ttl_ms: number;
   extensions?: string[];
 }
+
+export const isExtended = ({ extensions }: Claim): boolean => extensions?.includes("worker-v1") ?? false;
 
 /** The response to an ack. */
 export interface Reply {
@@ -46,8 +48,10 @@ export interface Holder {
   /** Returns how long after a list of the pending streams it wants the next. */
   listEveryMs(): number;
   onList(reply: Reply): void;
-  /** Gets the loss of the lease, and each refused ack with its stream. */
+  /** Gets the loss of the lease, each refused ack with its stream, and the errors of a request that keeps failing while the lease is held. */
   onError(error: unknown, name?: string): void;
+  /** Reports whether a handler is running. */
+  isCalling(): boolean;
 }
 
 /** How often a lease with the worker extension asks for news, such as the deletion of a running stream. */
@@ -83,7 +87,7 @@ export class Lease {
   constructor(connection: Connection, private readonly ackUrl: string, private readonly claim: Claim, sentAt: number, private readonly holder: Holder) {
     // A request that hangs must leave time for another.
     this.#connection = connection.as(claim.token, Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000)));
-    this.extended = claim.extensions?.includes("worker-v1") ?? false;
+    this.extended = isExtended(claim);
     this.#renewed(sentAt);
     this.#keeping = this.#keep().catch((error: unknown) => { this.#lose(error); });
   }
@@ -172,19 +176,12 @@ export class Lease {
   }
 
   async #send(acks: Ack[], notes: Note[], { done = false, list = false }): Promise<Reply> {
-    const { wake_id, generation } = this.claim;
     try {
-      return await this.#connection.retry(this.lost, async () => {
-        const sentAt = now();
-        const body = JSON.stringify({
-          wake_id, generation, done, list: list || undefined,
-          acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
-          attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
-        });
-        const response = await this.#connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") });
-        this.#renewed(sentAt);
-        return (await response.json()) as Reply;
-      });
+      return await this.#connection.retry(this.lost, () => this.#post({
+        done, list: list || undefined,
+        acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
+        attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
+      }).catch(this.#outlast));
     } catch (error) {
       if (done && hasCode(error, "fenced")) return {}; // also the answer to a repeat after a lost response
       if (!hasCode(error, "invalid-offset") || acks.length === 0) throw error;
@@ -195,6 +192,21 @@ export class Lease {
       return this.#send(acks.slice(half || 1), notes, { done, list });
     }
   }
+
+  async #post(fields: object): Promise<Reply> {
+    const [sentAt, { wake_id, generation }] = [now(), this.claim];
+    const body = JSON.stringify({ wake_id, generation, ...fields });
+    const response = await this.#connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") });
+    this.#renewed(sentAt);
+    return (await response.json()) as Reply;
+  }
+
+  /** A request fails while the server cannot read one of its streams. A bare renewal reads none, so running handlers need not be aborted. */
+  readonly #outlast = async (error: unknown): Promise<never> => {
+    const renewed = isTemporary(error) && this.holder.isCalling() && (await this.#post({ done: false, acks: [] }).then(() => true, () => false));
+    if (renewed && this.aged()) this.holder.onError(error);
+    throw error;
+  };
 
   /** The server starts the lease after the request was sent, so it ends here first. */
   #renewed(sentAt: number): void {

@@ -21,11 +21,13 @@ export class Queue {
   readonly #retries = new Set<Cursor>();
   #retryFirst = false;
 
-  /** `previous` is the queue of the worker's last lease. It may know of attempts that the server has not recorded. */
-  constructor(streams: readonly ClaimedStream[], previous?: Queue) {
+  /** `previous` is the queue of the worker's last lease. It may know how an attempt has ended, and it alone counts them unless they are `recorded`. */
+  constructor(streams: readonly ClaimedStream[], recorded: boolean, previous?: Queue) {
     for (const stream of streams) {
       const [cursor, known] = [cursorOf(stream), previous && previous.#cursors.get(stream.path)];
-      if (known?.offset === cursor.offset && known.attempts.count >= cursor.attempts.count) [cursor.attempts, cursor.failures] = [known.attempts, known.failures];
+      if (known?.offset === cursor.offset && (!recorded || known.attempts.count === cursor.attempts.count)) {
+        [cursor.attempts, cursor.failures] = [known.attempts, known.failures];
+      }
       this.put(cursor);
     }
   }
@@ -43,10 +45,10 @@ export class Queue {
     return this.#cursors.values();
   }
 
-  /** Adds a stream that the server has listed. A known one keeps its place, unless it was trimmed or replaced. */
+  /** Adds a stream that the server has listed. A known one keeps its place, unless it was trimmed or replaced. A fork may have its predecessor's offset. */
   add(stream: ClaimedStream): void {
     const known = this.#cursors.get(stream.path);
-    if (known?.offset === stream.acked_offset) known.tail = stream.tail_offset;
+    if (known?.offset === stream.acked_offset && known.attempts.count <= (stream.attempt?.count ?? 0)) known.tail = stream.tail_offset;
     else if (!known || this.#healthy.delete(known) || this.#retries.delete(known)) this.put(cursorOf(stream));
   }
 
