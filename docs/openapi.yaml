@@ -1490,6 +1490,9 @@ components:
               list:
                 description: Only in an ack without `done`. Asks for work, and says that the running attempts are all streams that the worker handles.
                 type: boolean
+              keep_skipped:
+                description: Only in an ack with `done`. Streams that have only skipped bytes stay pending until they are acknowledged.
+                type: boolean
 
   headers:
     etag:

@@ -213,12 +213,17 @@ func acknowledge(ctx context.Context, d *draft, shown []wake.View) error {
 	return finish(ctx, d)
 }
 
-// finish ends the current wake, and issues the next one when work is pending.
+// finish is endWake for a worker that may not acknowledge skipped bytes.
 func finish(ctx context.Context, d *draft) error {
-	d.set(d.head.Done())
 	if err := d.forgetSkipped(ctx); err != nil {
 		return err
 	}
+	return endWake(ctx, d)
+}
+
+// endWake ends the current wake, and issues the next one when work is pending.
+func endWake(ctx context.Context, d *draft) error {
+	d.set(d.head.Done())
 	views, err := d.tidy(ctx)
 	if !d.wakeIfPending(views) {
 		d.head.Since = 0

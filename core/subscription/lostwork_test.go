@@ -103,6 +103,22 @@ func TestAWorkerIsWokenOnceForAStreamThatHasNothingLeft(t *testing.T) {
 	})
 }
 
+func TestSkippedBytesCanOutlastALease(t *testing.T) {
+	holding(t, subscription.Limits{}, subscription.Terms{}, func(h *holder) {
+		h.streams.Write("jobs/trimmed", "xy")
+		h.trim("jobs/trimmed", 2)
+		h.wantList("jobs/trimmed")
+		if !h.send(subscription.Report{Done: true, KeepSkipped: true}).NextWake {
+			t.Fatal("no wake follows for the skipped bytes")
+		}
+		h = h.hold(subscription.Terms{})
+		h.wantCursor(h.lease.Streams[1], 2, 2)
+		if h.send(subscription.Report{Done: true, KeepSkipped: true, Acks: []subscription.Ack{h.ack("jobs/trimmed", 2)}}).NextWake {
+			t.Error("a wake follows after their ack")
+		}
+	})
+}
+
 func TestWebhooksLearnOfTrimmedData(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.webhook("s", "events/*")

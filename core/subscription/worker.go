@@ -132,8 +132,9 @@ type Report struct {
 	Done       bool
 
 	// These and Ack.Closed are ignored unless the claim has named the Extension.
-	Attempts []AttemptAt // applied after the acks
-	List     bool        // the running attempts are all that the worker handles, and it asks for more; ignored with Done
+	Attempts    []AttemptAt // applied after the acks
+	List        bool        // the running attempts are all that the worker handles, and it asks for more; ignored with Done
+	KeepSkipped bool        // Done ends no report of skipped bytes, because the worker acknowledges those that it has handled
 }
 
 // Progress is the result of a Report.
@@ -242,7 +243,7 @@ func (m *Manager) reserveReport(id string, urgent bool) (wait time.Duration, err
 // apply stages a report. The caller runs committed after the commit.
 func (m *Manager) apply(ctx context.Context, d *draft, r Report) (p Progress, committed func(), err error) {
 	if !d.head.Extended() {
-		r.Attempts, r.List = nil, false
+		r.Attempts, r.List, r.KeepSkipped = nil, false, false
 	}
 	var v survey
 	if r.List = r.List && !r.Done; r.List {
@@ -260,7 +261,11 @@ func (m *Manager) apply(ctx context.Context, d *draft, r Report) (p Progress, co
 	committed = func() { m.changed(d.head.ID) }
 	switch {
 	case r.Done:
-		if err = finish(ctx, d); err == nil && d.head.Phase != wake.Waking {
+		end := finish
+		if r.KeepSkipped {
+			end = endWake
+		}
+		if err = end(ctx, d); err == nil && d.head.Phase != wake.Waking {
 			err = m.wakeForUnlinked(ctx, d)
 		}
 		p.NextWake = d.head.Phase == wake.Waking

@@ -84,6 +84,8 @@ func (d *reportDecoder) member(name string) error {
 		return d.json.Decode(&d.report.Done)
 	case "list":
 		return d.json.Decode(&d.report.List)
+	case "keep_skipped":
+		return d.json.Decode(&d.report.KeepSkipped)
 	case "acks":
 		return d.array(name, d.ack)
 	case "attempts":

@@ -178,7 +178,7 @@ export class Lease {
   async #send(acks: Ack[], notes: Note[], { done = false, list = false }): Promise<Reply> {
     try {
       return await this.#connection.retry(this.lost, () => this.#post({
-        done, list: list || undefined,
+        done, list: list || undefined, keep_skipped: done || undefined,
         acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
         attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
       }).catch(this.#outlast));
