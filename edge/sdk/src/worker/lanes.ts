@@ -114,7 +114,11 @@ export class Lanes<T> {
     };
     const lease = new Lease(connection, `${url}/ack`, claim, sentAt, holder);
     const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0 });
-    lease.lost.addEventListener("abort", () => { this.#abort(lease.lost.reason); });
+    lease.lost.addEventListener("abort", () => {
+      this.#abort(lease.lost.reason, ({ called }) => !called);
+      // Another lane may notice the loss just after a blocking handler has returned, and before its promise has settled.
+      new Timer(0, () => { this.#abort(lease.lost.reason, (turn) => turn.term === term); });
+    });
     for (const ack of finished) lease.ack(ack);
     for (const cursor of queue.cursors()) if (cursor.attempts.running) record(term, cursor, crashed(cursor.attempts, claim.lease_ttl_ms));
     return term;
