@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { Bucket, indexedDbStorage, signUrl } from "@ursula/sdk";
 import { LoroDoc } from "loro-crdt";
 import * as Y from "yjs";
-import { kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
+import { base64, kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
 import { backoff, bucket, create, fresh, json, secret, server, token, until } from "./setup.js";
 
 const noise = (length) => randomBytes(length / 2).toString("hex");
@@ -229,6 +229,54 @@ for (const [name, kind] of Object.entries(kinds)) {
       await until(() => reopened.provider.status.localLoaded);
       assert.deepEqual([read(reopened.doc), reopened.provider.status.pending], [read(ann.doc), 1]);
     }
+  });
+
+  test(`${name}: an edit is stored with the content of a snapshot that has come without further updates`, async (t) => {
+    const [stream, storage, source] = [bucket.stream(fresh()), memoryStorage(), kind.create()];
+    await stream.create({ contentType: json });
+    const { offset } = await stream.append("0", { contentType: json }); // the filler of `stream copy`
+    const { doc, provider } = open(t, stream, { storage, intercept: (_, init) => (init.method === "POST" ? offline() : undefined) });
+    await provider.loaded;
+    kind.type(source, "copied");
+    await stream.publishSnapshot(offset, kind.encode(source));
+    await provider.flush();
+    kind.type(doc, "!");
+    await provider.destroy();
+    const reopened = open(t, stream, { storage, intercept: offline });
+    await until(() => reopened.provider.status.localLoaded);
+    assert.equal(read(reopened.doc), "copied!");
+  });
+
+  test(`${name}: a storage that is read late still restores what the stream has lost`, async (t) => {
+    const [stream, inner] = [bucket.stream(fresh()), memoryStorage()];
+    const first = open(t, stream, { storage: inner, snapshotEvery: Infinity });
+    kind.type(first.doc, "only copy");
+    await first.provider.flush();
+    await first.provider.destroy();
+    const { offset } = await stream.append(`[${base64(kind.encode(kind.create()))}]`, { contentType: json });
+    await stream.publishSnapshot(offset, kind.encode(kind.create()));
+    await stream.trim(offset);
+    let broken = true;
+    const { provider } = open(t, stream, { storage: { ...inner, load: () => (broken ? Promise.reject(new Error("busy")) : inner.load()) } });
+    await provider.loaded;
+    broken = false;
+    await provider.flush();
+    assert.equal(await readAnew(t, kind, stream), "only copy");
+  });
+
+  test(`${name}: a damaged state is replaced by the stream's`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const first = open(t, stream, { storage });
+    kind.type(first.doc, "text");
+    await first.provider.flush();
+    await first.provider.destroy();
+    (await storage.load()).state.fill(255, 0, 12);
+    const second = open(t, stream, { storage });
+    await second.provider.flush();
+    await second.provider.destroy();
+    const { doc, provider } = open(t, stream, { storage, intercept: offline });
+    await until(() => provider.status.localLoaded || provider.status.storageError);
+    assert.equal(read(doc), "text");
   });
 
   test(`${name}: destroy reports edits that it can neither store nor upload`, async (t) => {

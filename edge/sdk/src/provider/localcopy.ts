@@ -6,7 +6,7 @@ import { isClaim, nextClaim } from "./claims.js";
 import { Dependencies, wasReceived } from "./dependencies.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
-import { type Checkpoint, decodeState, precedes } from "./mirror.js";
+import { type Checkpoint, decodeState, type Mirror, precedes } from "./mirror.js";
 import { byAge, byDependence, type Entry, identityOf, keyOf } from "./outbox.js";
 
 /** How long the storage may lack updates of other clients: 2 s, and 2 s more for each MB of state. */
@@ -50,6 +50,8 @@ export class LocalCopy {
   #hadState = false; // or a claim, which shows that the stream has existed
   #merged = ""; // the name of the stored state that the document is known to have
   #saved = ""; // the name of the state that this provider saved last
+  /** The mirror that was last loaded or saved. A downloaded one may have more or less than a state at the same offset, so their offsets say nothing. */
+  #mirror: Mirror | undefined;
   #stateBytes = 0;
   #updates = 0; // pending in the storage, as of the last sync
   #writing = 0;
@@ -240,14 +242,18 @@ export class LocalCopy {
     throw new Error("the storage has the copy of another document");
   }
 
-  /** Gives the document what the stored state has, and reports whether the state may be replaced. Throws if it is damaged. */
+  /** Gives the document what the stored state has, and reports whether the state may be replaced. Throws if it is damaged, and the mirror has not reached it. */
   #merge(updates: Uint8Array[], checkpoint: Checkpoint | undefined): boolean {
     const { ledger } = this;
     if (updates.length === 0) return true;
-    if (checkpoint && (nameOf(checkpoint) === this.#merged || (ledger.mirror && precedes(checkpoint, ledger.mirror)))) return true;
+    const earlier = checkpoint && ledger.mirror && precedes(checkpoint, ledger.mirror);
+    if ((checkpoint && nameOf(checkpoint) === this.#merged) || (earlier && ledger.mirror === this.#mirror)) return true;
     if (ledger.detached) return false;
-    if (checkpoint && !ledger.following) {
+    if (earlier) {
+      ledger.apply(updates.filter((update) => ledger.isUpdate(update))); // the mirror makes up for a damaged one
+    } else if (checkpoint && !ledger.following) {
       ledger.restore(updates, checkpoint);
+      this.#mirror = ledger.mirror;
     } else {
       for (const update of updates) ledger.local.inspect(update);
       ledger.apply(updates);
@@ -286,9 +292,10 @@ export class LocalCopy {
     const { mirror, identity, outbox, unaudited } = this.ledger;
     if (!mirror || unaudited) return;
     const name = nameOf({ identity, createdAt: mirror.createdAt, offset: mirror.offset });
-    const newer = !stored || (nameOf(stored) !== name && (name !== this.#saved || precedes(stored, mirror)));
+    const comparable = stored !== undefined && mirror === this.#mirror;
+    const newer = !comparable || (nameOf(stored) !== name && (name !== this.#saved || precedes(stored, mirror)));
     const saved = this.dependencies.saving();
-    if (stored && nameOf(stored) === name) saved();
+    if (comparable && nameOf(stored) === name) saved();
     if (!newer && this.#obsolete.size === 0) return;
     const [state, obsolete, entries] = [mirror.encode(identity), [...this.#obsolete.values()], outbox.entries];
     for (const entry of entries) while (entry.stored === "writing") await this.faults.changed.wait();
@@ -297,7 +304,7 @@ export class LocalCopy {
     saved();
     this.#updates -= obsolete.length;
     for (const entry of obsolete) this.#obsolete.delete(keyOf(entry));
-    [this.#merged, this.#saved, this.#stateBytes] = [name, name, state.length];
+    [this.#mirror, this.#merged, this.#saved, this.#stateBytes] = [mirror, name, name, state.length];
     this.#announceSoon();
   }
 
