@@ -1,6 +1,7 @@
 // What an edit or a remote update costs must not depend on how much is unsent, or how long the history is.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { Session } from "node:inspector";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
@@ -174,3 +175,26 @@ for (const [name, kind] of Object.entries(kinds)) {
     assert.deepEqual((await stream.bootstrap()).messages.map((text) => (kind.apply(reader, Buffer.from(text, "base64")), read(reader))), ["a", "ab", "abc"]);
   });
 }
+
+test("a tab that gets the focus does not wait for its next sync to read another's edits", async (t) => {
+  const [stream, storage, window] = [bucket.stream(fresh()), memoryStorage(), new EventTarget()];
+  const other = openDocument(t, kinds.yjs, stream, { storage, intercept: offline });
+  let loads = 0;
+  globalThis.addEventListener = window.addEventListener.bind(window);
+  const channels = t.mock.method(globalThis, "BroadcastChannel");
+  const { doc, provider } = openDocument(t, kinds.yjs, stream, { storage: { ...storage, load: () => (loads++, storage.load()) }, intercept: offline });
+  delete globalThis.addEventListener;
+  await until(() => provider.status.connection === "offline" && other.provider.status.localLoaded);
+
+  // No timer can fire meanwhile.
+  async function focus() {
+    loads = 0;
+    window.dispatchEvent(new Event("focus"));
+    for (let n = 0; n < 100; n++) await null;
+    return [loads, read(doc)];
+  }
+  assert.deepEqual(await focus(), [0, ""]);
+  kinds.yjs.type(other.doc, "a");
+  await once(channels.mock.calls[0].result, "message");
+  assert.deepEqual(await focus(), [1, "a"]);
+});
