@@ -27,7 +27,8 @@ for (const [name, crdt] of Object.entries(crdts)) {
   }
 
   for (const [title, fixture] of storagesOf(name)) {
-    const edits = fixture.pending.filter(({ producer }) => !producer.includes("~")); // the others came from the stream
+    const edits = fixture.pending.filter(({ producer }) => !producer.includes("~")); // the others came from the stream, or are claims
+    const claims = fixture.pending.filter(({ producer }) => producer.startsWith("~"));
 
     test(`${name}: ${title} opens whole, and is uploaded once`, { skip: thirdRelease && fixture.identity !== undefined }, async (t) => {
       const { stream, disk } = await load(fixture);
@@ -40,7 +41,7 @@ for (const [name, crdt] of Object.entries(crdts)) {
       await Promise.all(tabs.map(({ provider }) => provider.flush()));
       for (const { provider } of tabs) await provider.destroy();
       await open(t, stream, disk).provider.flush();
-      const updates = new Set([...fixture.appends.flatMap(({ body }) => JSON.parse(body)), ...fixture.pending.map(({ update }) => update)]);
+      const updates = new Set([...fixture.appends.flatMap(({ body }) => JSON.parse(body)), ...fixture.pending.filter((entry) => !claims.includes(entry)).map(({ update }) => update)]);
       assert.deepEqual((await stream.bootstrap()).messages, [...updates]);
       const reader = open(t, stream);
       await reader.provider.loaded;
@@ -60,8 +61,8 @@ for (const [name, crdt] of Object.entries(crdts)) {
     });
 
     if (fixture.identity === undefined) continue;
-    test(`${name}: ${title} knows its stream's identity from its state alone`, { skip: thirdRelease }, async (t) => {
-      const { stream, disk } = await load({ state: fixture.state, appends: [], pending: [] });
+    test(`${name}: ${title} knows its stream's identity without its edits`, { skip: thirdRelease }, async (t) => {
+      const { stream, disk } = await load({ state: fixture.state, appends: [], pending: claims });
       const { provider } = open(t, stream, disk);
       await until(() => provider.status.gone || provider.status.synced);
       assert.deepEqual([provider.status.gone, (await stream.bootstrap()).messages], ["replaced", []]);
