@@ -72,7 +72,8 @@ export class WorkerProcess extends Process {
     this.emit(() => checks.started(call, job));
     signal.addEventListener("abort", () => this.emit(() => checks.aborted(call)));
     if (job.kind === "block") {
-      if (job.ms > leaseMs / 4) this.emit(() => this.#trouble(job.ms));
+      // A short block is no fault, unless another fault has left little of the lease.
+      this.emit(() => (job.ms > leaseMs / 4 || this.troubled) && this.#trouble(job.ms));
       this.block(job.ms);
     } else if (job.ms) {
       await new Promise((resolve) => {
