@@ -718,6 +718,7 @@ paths:
                 worker: { type: string, minLength: 1 }
                 lease_ttl_ms: { type: integer, minimum: 1000, maximum: 600000, description: The length of this lease. }
                 report_closes: { type: boolean, description: "Until a claim without it, a close is pending until it is acknowledged." }
+                wake_id: { type: string, description: "Names the worker's current lease, to get a fresh token of it. `streams` is then empty, and nothing changes." }
       responses:
         "200":
           description: The worker has the lease until it is done, or for the time that the lease lasts.
@@ -741,7 +742,7 @@ paths:
                     type: array
                     items: { type: string }
         "409":
-          description: There is no work, or another worker has it.
+          description: There is no work, another worker has it, or `wake_id` is not the worker's lease.
           content: *problem
         default: { $ref: "#/components/responses/problem" }
 
@@ -1600,7 +1601,6 @@ components:
                 type: array
                 maxItems: 1000
                 items: { $ref: "#/components/schemas/claimedStream" }
-              token: { type: string, description: For `list`. A fresh token of the same lease. }
               failure: { $ref: "#/components/schemas/subscriptionFailure" }
 
   schemas:

@@ -21,6 +21,23 @@ const MaxListed = 1000
 type Terms struct {
 	LeaseTTL *int64 // in milliseconds; nil for the configured length
 	Closes   bool   // see wake.Subscription.Closes
+	WakeID   string // of the worker's lease, if it only asks for a fresh token
+}
+
+// reissue returns the worker's current lease with a fresh token. Only a claim does so, because it needs the client's
+// credential: if a token could get the next one, its holder would outlast any revocation.
+func (m *Manager) reissue(ctx context.Context, head wake.Subscription, worker, wakeID string) (Claim, error) {
+	if head.Phase != wake.Leased || !head.Extended() || head.Holder != worker || head.WakeID != wakeID {
+		return Claim{}, wake.ErrFenced
+	}
+	if err := m.confirmBucket(ctx, head); err != nil {
+		return Claim{}, err
+	}
+	token, err := m.token(ctx, head)
+	return Claim{
+		WakeID: head.WakeID, Generation: head.Generation, Token: token, Streams: []StreamView{},
+		LeaseTTL: head.LeaseTTL(), Extensions: []string{Extension},
+	}, err
 }
 
 // agree stages the terms that outlast a lease, and returns the length of the lease: 0 if the extension is not offered.
@@ -109,7 +126,6 @@ func (d *draft) record(ctx context.Context, attempts []AttemptAt) (stale []strin
 // List is the work that the holder of a lease can begin.
 type List struct {
 	Streams []StreamView // the longest waiting first
-	Token   string
 	Failure wake.Failure
 }
 
@@ -156,8 +172,7 @@ func (m *Manager) listWork(ctx context.Context, d *draft, v survey, attempts []A
 	})
 	list = &List{Streams: presentExtended(due[:min(len(due), MaxListed)], now)}
 	list.Failure = Description{Subscription: d.head, Stalled: v.stalled}.Failure()
-	list.Token, err = m.token(ctx, d.head)
-	return list, func() { m.surveyed(d.head.ID, v, keep, len(v.backlog.paths) > 0 || !b.empty()) }, err
+	return list, func() { m.surveyed(d.head.ID, v, keep, len(v.backlog.paths) > 0 || !b.empty()) }, nil
 }
 
 // resting is views for the surveyed and the staged links, apart from those of running streams.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"ursula/core/base/feature"
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/keys"
 	"ursula/core/subscription/wake"
 	"ursula/integration/scenario"
 )
@@ -136,6 +138,50 @@ func TestAClaimChoosesTheLengthOfItsLease(t *testing.T) {
 		if ttl := h.claim("s", "next").LeaseTTL; ttl != 10_000 {
 			t.Errorf("the next lease has %d ms", ttl)
 		}
+	})
+}
+
+func TestOnlyAClaimLetsALeaseOutlastItsToken(t *testing.T) {
+	length := (10 * time.Minute).Milliseconds()
+	holding(t, subscription.Limits{}, subscription.Terms{LeaseTTL: &length, Closes: true}, func(h *holder) {
+		keep := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); h.list() {
+				time.Sleep(9 * time.Minute)
+			}
+		}
+		describe := func() subscription.Description {
+			synctest.Wait()
+			d, err := h.Describe(h.t.Context(), "s")
+			h.check(err)
+			return d
+		}
+		wantFenced := func(worker, wakeID string) {
+			t.Helper()
+			if _, err := h.Claim(h.t.Context(), "s", worker, subscription.Terms{WakeID: wakeID}); !errors.Is(err, wake.ErrFenced) {
+				t.Errorf("%s claims %s: %v", worker, wakeID, err)
+			}
+		}
+		keep(23 * time.Hour)
+		time.Sleep(time.Second) // so that a renewal would show
+		before := describe()
+		wantFenced("other", h.lease.WakeID)
+		wantFenced("worker", "w_other")
+		fresh, err := h.Claim(h.t.Context(), "s", "worker", subscription.Terms{WakeID: h.lease.WakeID})
+		h.check(err)
+		if after := describe(); !reflect.DeepEqual(after, before) {
+			t.Errorf("the claim has changed %+v to %+v", before, after)
+		}
+
+		first := holder{h.world, h.lease}
+		h.lease = fresh
+		keep(time.Hour)
+		if _, err := first.try(subscription.Report{List: true}); !errors.Is(err, keys.ErrTokenExpired) {
+			t.Errorf("a list with the first token: %v", err)
+		}
+		h.streams.Write("jobs/first", "y")
+		h.send(subscription.Report{Done: true})
+		wantFenced("worker", h.lease.WakeID)
+		wantFenced("worker", describe().WakeID) // a wake that nobody has claimed
 	})
 }
 

@@ -51,7 +51,7 @@ type Claim struct {
 }
 
 // Claim gives the lease of a pull-wake subscription to a worker. Errors wrap
-// ErrNotFound, wake.ErrInvalid, wake.ErrNoPending or a *wake.HeldError.
+// ErrNotFound, wake.ErrInvalid, wake.ErrNoPending, wake.ErrFenced or a *wake.HeldError.
 func (m *Manager) Claim(ctx context.Context, id, worker string, terms Terms) (Claim, error) {
 	if worker == "" || len(worker) > MaxWorker {
 		return Claim{}, fmt.Errorf("%w: worker must have 1 to %d bytes", wake.ErrInvalid, MaxWorker)
@@ -74,6 +74,9 @@ func (m *Manager) Claim(ctx context.Context, id, worker string, terms Terms) (Cl
 func (m *Manager) claim(ctx context.Context, d *draft, worker string, terms Terms) (Claim, error) {
 	if err := expect(d.head, wake.PullWake); err != nil {
 		return Claim{}, err
+	}
+	if terms.WakeID != "" && d.extended() {
+		return m.reissue(ctx, d.head, worker, terms.WakeID)
 	}
 	wakeID := newWakeID()
 	if _, err := d.head.Claim(m.now(), worker, wakeID); err != nil { // before any stream is read

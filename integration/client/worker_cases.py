@@ -222,6 +222,17 @@ class Cases(unittest.TestCase):
         call.finish()
         self.expect(1, 2)
 
+    def test_the_token_is_renewed_after_an_hour(self) -> None:
+        self.add("a", 1)
+        worker, _ = self.start()
+        call = self.expect(1)
+        first = self.link.renewals(1).headers["Authorization"]
+        # A token of the same second is the same.
+        while self.link.renewals(1).headers["Authorization"] == first:
+            worker._claimed -= 3600
+        self.assertFalse(call.job.cancelled.is_set())
+        call.finish()
+
     def test_an_invalid_ack_is_dropped(self) -> None:
         self.add("a", 1)
         self.start()

@@ -30,14 +30,15 @@ func TestTheWorkerExtensionOnTheWire(t *testing.T) {
 	s.wantError(400, "INVALID_REQUEST", "POST", path+"/claim", `{"worker":"w","lease_ttl_ms":0}`)
 	claim := s.want(200, "POST", path+"/claim", `{"worker":"w","lease_ttl_ms":600000,"report_closes":true}`)
 	wantJSON(t, []any{claim["extensions"], claim["lease_ttl_ms"]}, `[["worker-v1"],600000]`)
-	token, start, tail := claim["token"].(string), s.streams.Offset("jobs/a", 0), s.streams.Offset("jobs/a", 3)
+	s.wantError(409, "FENCED", "POST", path+"/claim", `{"worker":"w","wake_id":"w_other"}`)
+	again := s.want(200, "POST", path+"/claim", fmt.Sprintf(`{"worker":"w","wake_id":%q}`, claim["wake_id"]))
+	wantJSON(t, again, `{"wake_id":%q,"generation":%v,"token":%q,"streams":[],"lease_ttl_ms":600000,"extensions":["worker-v1"]}`,
+		claim["wake_id"], claim["generation"], again["token"])
+	token, start, tail := again["token"].(string), s.streams.Offset("jobs/a", 0), s.streams.Offset("jobs/a", 3)
 	ack := func(format string, args ...any) object {
 		t.Helper()
 		fields := fmt.Sprintf(format, args...)
-		response := s.want(200, "POST", path+"/ack", fmt.Sprintf(`{"wake_id":%q,"generation":%v,%s}`, claim["wake_id"], claim["generation"], fields), token)
-		token = response["token"].(string)
-		delete(response, "token")
-		return response
+		return s.want(200, "POST", path+"/ack", fmt.Sprintf(`{"wake_id":%q,"generation":%v,%s}`, claim["wake_id"], claim["generation"], fields), token)
 	}
 	wantJSON(t, ack(`"list":true,"acks":[{"stream":"jobs/a","offset":%[1]q}],"attempts":[
 		{"stream":"jobs/a","offset":%[1]q,"count":2,"crashes":1,"error":"boom"},{"stream":"jobs/b","offset":%[2]q,"running":true}]`, tail, start),

@@ -82,6 +82,7 @@ type claimRequest struct {
 	Worker   string `json:"worker"`
 	LeaseTTL *int64 `json:"lease_ttl_ms"`
 	Closes   bool   `json:"report_closes"`
+	WakeID   string `json:"wake_id"`
 }
 
 // readJSON reads a body that is one JSON object. httpapi.Handler bounds its size.

@@ -113,7 +113,7 @@ func (h *handler) claim(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &body); err != nil {
 		return err
 	}
-	claim, err := h.subscriptions.Claim(r.Context(), idOf(r), body.Worker, subscription.Terms{LeaseTTL: body.LeaseTTL, Closes: body.Closes})
+	claim, err := h.subscriptions.Claim(r.Context(), idOf(r), body.Worker, subscription.Terms{LeaseTTL: body.LeaseTTL, Closes: body.Closes, WakeID: body.WakeID})
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,6 @@ type progress struct {
 
 	Stale   []string                  `json:"stale,omitempty"`
 	Streams []subscription.StreamView `json:"streams,omitzero"`
-	Token   string                    `json:"token,omitempty"`
 	Failure *failureDocument          `json:"failure,omitempty"`
 }
 
@@ -144,7 +143,7 @@ func (h *handler) ack(w http.ResponseWriter, r *http.Request) error {
 	}
 	doc := progress{OK: true, NextWake: p.NextWake, Stale: p.Stale}
 	if l := p.List; l != nil {
-		if doc.Streams, doc.Token = l.Streams, l.Token; l.Failure != "" {
+		if doc.Streams = l.Streams; l.Failure != "" {
 			doc.Failure = &failureDocument{Code: l.Failure, Message: l.Failure.Message()}
 		}
 	}

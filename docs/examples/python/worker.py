@@ -42,6 +42,7 @@ class Worker:
         self._claim: dict[str, Any] = {}
         self._changed = threading.Event()
         self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
+        self._claimed = 0.0
 
     def stop(self, grace: float = 20) -> None:
         """Start no more jobs, and cancel the running ones after grace seconds."""
@@ -66,6 +67,9 @@ class Worker:
         if time.monotonic() > self._renewed + self.lease * 2 / 3:
             self._cancel()  # the lease may end before the next request does
         try:
+            if self._claim and not done and time.monotonic() > self._claimed + 3600:
+                self._renew_token()
+                return True
             if self._claim or self._take_lease():
                 return self._report(done)
         except httpx.TransportError as error:
@@ -97,9 +101,17 @@ class Worker:
         if response.status_code == 409:  # there is no work, or another worker has it
             return False
         self._claim = response.raise_for_status().json()
+        self._claimed = time.monotonic()
         if "worker-v1" not in self._claim.get("extensions", []):
             raise RuntimeError("the server lacks the worker extension")
         return True
+
+    def _renew_token(self) -> None:
+        """A lease's token lasts a day, so a failure can wait for the next hour."""
+        self._claimed = time.monotonic()
+        lease = {"worker": socket.gethostname(), "wake_id": self._claim["wake_id"]}
+        response = self._send("POST", f"{self._url}/claim", lease)
+        self._claim["token"] = response.raise_for_status().json()["token"]
 
     def _report(self, done: bool) -> bool:
         """Renew or end the lease, record the jobs' states, and take new work."""
@@ -121,7 +133,7 @@ class Worker:
         if (failure := reply.get("failure")) and failure != self._claim.get("failure"):
             log.error("the subscription has failed: %s", failure["message"])
         self._renewed = sent
-        self._claim.update(token=reply["token"], failure=failure)
+        self._claim["failure"] = failure
         for record in records:
             job = self._jobs[record["stream"]]
             if job.stream in reply.get("stale", []):  # the stream is gone
