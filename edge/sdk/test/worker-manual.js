@@ -165,6 +165,39 @@ test("attempts and pauses are shared by all workers, and the status shows them",
   assert.deepEqual([count, error], [calls.length, "x".repeat(256)]);
 });
 
+test("a lease gets a fresh token each hour, until the credential is refused", async (t) => {
+  const [id, hours, realTimeout] = [await subscribe(), [], setTimeout];
+  t.mock.method(globalThis, "setTimeout", (callback, ms, ...rest) => (ms === 3_600_000 ? void hours.push(callback) : realTimeout(callback, ms, ...rest)));
+  await create(`${id}/a`, json, "1");
+  let [signal, refusal, used] = [];
+  const worker = start(t, id, {
+    handler: (work) => aborted((signal = work.signal)),
+    async fetch(url, init) {
+      // A token of the same second is the same, so the fresh one has a mark on its way through the worker.
+      if (String(url).endsWith("/ack")) init.headers.set("Authorization", (used = init.headers.get("Authorization")).replace("fresh:", ""));
+      if (!String(url).endsWith("/claim") || !JSON.parse(init.body).wake_id) return fetch(url, init);
+      if (refusal) return Response.json({ code: refusal.code }, { status: refusal.status, headers: { "Content-Type": "application/problem+json" } });
+      const response = await fetch(url, init);
+      const claim = await response.json();
+      return Response.json({ ...claim, token: `fresh:${claim.token}` }, { status: response.status });
+    },
+  });
+  async function passHour(answer) {
+    await until(() => hours.length > 0);
+    refusal = answer;
+    hours.shift()();
+    await until(() => hours.length > 0 || signal.aborted);
+  }
+  await until(() => signal);
+  await passHour({ status: 503, code: "unavailable" });
+  await passHour({ status: 409, code: "already-claimed" });
+  await passHour();
+  await until(() => used.includes("fresh:"));
+  assert.equal(signal.aborted, false);
+  await Promise.all([assert.rejects(worker.done, { status: 403 }), passHour({ status: 403, code: "forbidden" })]);
+  assert.deepEqual([worker.errors.map(({ error }) => error.status), (await status(id)).holder ?? ""], [[503, 403], ""]);
+});
+
 test("a job that kills the process interrupts another at most twice, and is given up", async (t) => {
   const [id, calls] = [await subscribe(1000), []];
   for (const job of ["fatal", "long"]) await create(`${id}/${job}`, json, JSON.stringify(job));

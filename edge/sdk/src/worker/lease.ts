@@ -12,6 +12,7 @@ export type ClaimedStream = Wake["streams"][number] & { attempt?: AttemptsJson }
 
 export interface Claim extends Wake {
   streams: ClaimedStream[];
+  /** The worker replaces it during a long lease. */
   token: string;
   lease_ttl_ms: number;
   extensions?: string[];
@@ -23,7 +24,6 @@ export const isExtended = ({ extensions }: Claim): boolean => extensions?.includ
 export interface Reply {
   stale?: string[];
   streams?: ClaimedStream[];
-  token?: string;
   failure?: Failure;
 }
 
@@ -72,7 +72,7 @@ export class Lease {
   readonly lost = this.#lost.signal;
   /** Whether the server has the worker extension. Without it, only a claim shows new work, and notes are not sent. */
   extended: boolean;
-  #connection: Connection;
+  readonly #timeoutMs: number;
   readonly #notes = new Map<string, Note>();
   readonly #running = new Map<string, Note>();
   readonly #staged = new Condition();
@@ -84,9 +84,9 @@ export class Lease {
   #expiry: Timer | undefined;
 
   /** `sentAt` is when the claim was sent. */
-  constructor(connection: Connection, private readonly ackUrl: string, private readonly claim: Claim, sentAt: number, private readonly holder: Holder) {
+  constructor(private readonly connection: Connection, private readonly ackUrl: string, private readonly claim: Claim, sentAt: number, private readonly holder: Holder) {
     // A request that hangs must leave time for another.
-    this.#connection = connection.as(claim.token, Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000)));
+    this.#timeoutMs = Math.min(connection.timeoutMs, Math.max(claim.lease_ttl_ms / 3, 2000));
     this.extended = isExtended(claim);
     this.#renewed(sentAt);
     this.#keeping = this.#keep().catch((error: unknown) => { this.#lose(error); });
@@ -166,7 +166,6 @@ export class Lease {
       for (const ack of acks) if (this.acks.get(ack.stream) === ack) this.acks.delete(ack.stream);
       const stale = new Set(reply.stale);
       for (const note of notes) if (stale.has(note.stream)) note.onStale?.();
-      if (reply.token) this.#connection = this.#connection.as(reply.token, this.#connection.timeoutMs); // a token may expire before a busy lease ends
       if (list) this.extended = reply.streams !== undefined; // a proxy of an earlier release may drop the request's fields
       if (list) this.holder.onList(reply);
       this.#requests.answered++;
@@ -177,7 +176,7 @@ export class Lease {
 
   async #send(acks: Ack[], notes: Note[], { done = false, list = false }): Promise<Reply> {
     try {
-      return await this.#connection.retry(this.lost, () => this.#post({
+      return await this.connection.retry(this.lost, () => this.#post({
         done, list: list || undefined, keep_skipped: done || undefined,
         acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
         attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
@@ -196,7 +195,8 @@ export class Lease {
   async #post(fields: object): Promise<Reply> {
     const [sentAt, { wake_id, generation }] = [now(), this.claim];
     const body = JSON.stringify({ wake_id, generation, ...fields });
-    const response = await this.#connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") });
+    const connection = this.connection.as(this.claim.token, this.#timeoutMs);
+    const response = await connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") });
     this.#renewed(sentAt);
     return (await response.json()) as Reply;
   }

@@ -8,7 +8,7 @@ import { Stream } from "../stream.js";
 import { escapeName } from "../urls.js";
 import { Condition, Scope, sleep } from "../wait.js";
 import { Lanes } from "./lanes.js";
-import { type Claim, releaseMs } from "./lease.js";
+import { type Claim, isExtended, releaseMs } from "./lease.js";
 import { checkOptions, type Work, type WorkOptions } from "./options.js";
 import { type Failure, readSubscription, subscribe } from "./subscribe.js";
 import { ensureWakeStream, followWakes, trimEvery, trimWakes, wakeStreamPrefix } from "./wakes.js";
@@ -18,6 +18,9 @@ const pollMs = 30_000;
 
 /** The longest pause after a claim in which no stream succeeded. */
 const stalledMs = 1000;
+
+/** How often a lease gets a fresh token. One lasts a day, so a failure can wait for the next time. */
+const tokenEveryMs = 3_600_000;
 
 /** The protocol's default. */
 const defaultLeaseMs = 30_000;
@@ -135,7 +138,7 @@ export class Worker<T> {
       const seen = this.#wakeCount;
       const claimed = await this.#persist(() => this.#claim());
       if (claimed) {
-        const [succeeded] = await Promise.all([this.#lanes.serve(...claimed), this.#trimWakes()]);
+        const [succeeded] = await Promise.all([this.#hold(...claimed), this.#trimWakes()]);
         // While work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the worker polls.
         if (succeeded) stalls = 0;
         else await sleep(Math.min(100 * 2 ** stalls++, stalledMs), signal);
@@ -147,16 +150,47 @@ export class Worker<T> {
     }
   }
 
+  async #hold(claim: Claim, sentAt: number): Promise<boolean> {
+    const held = new Scope(); // the lease outlasts a stop by the handlers' grace
+    if (isExtended(claim)) void this.#renewToken(claim, held.signal);
+    try {
+      return await this.#lanes.serve(claim, sentAt);
+    } finally {
+      held.abort();
+    }
+  }
+
+  /** Replaces a claim's token from time to time, until the signal aborts. */
+  async #renewToken(claim: Claim, signal: AbortSignal): Promise<void> {
+    for (;;) {
+      await sleep(tokenEveryMs, signal);
+      if (signal.aborted) return;
+      await this.#postClaim({ wake_id: claim.wake_id }, signal).then(({ wake_id, token }) => {
+        if (wake_id === claim.wake_id) claim.token = token;
+      }, (error: unknown) => {
+        // The lease notices its own end. A server that ignores `wake_id` refuses this like any claim.
+        if (signal.aborted || hasCode(error, "fenced", "already-claimed", "no-pending-work")) return;
+        if (isPermanent(error)) this.#end(error);
+        else this.#report(error);
+      });
+    }
+  }
+
+  async #postClaim(fields: object, signal: AbortSignal): Promise<Claim> {
+    const body = JSON.stringify({ worker: this.#options.worker, ...fields });
+    const response = await this.#connection.once(`${this.#url}/claim`, { method: "POST", headers: { "Content-Type": json }, body, signal, proof: bodyHas("wake_id") });
+    return (await response.json()) as Claim;
+  }
+
   /** Returns a claim and the time of its request, unless there is no work or another worker has it. A stop waits briefly for the answer, to release the lease. */
   async #claim(): Promise<[Claim, number] | undefined> {
     this.#scope.signal.throwIfAborted();
-    const { worker, leaseMs, reportClose } = this.#options;
-    const [sentAt, body, request] = [now(), JSON.stringify({ worker, lease_ttl_ms: leaseMs, report_closes: reportClose }), new Scope()];
+    const { leaseMs, reportClose } = this.#options;
+    const [sentAt, request] = [now(), new Scope()];
     const giveUp = (): void => { void sleep(releaseMs, request.signal).then(() => { request.abort(); }); };
     this.#scope.signal.addEventListener("abort", giveUp);
     try {
-      const response = await this.#connection.once(`${this.#url}/claim`, { method: "POST", headers: { "Content-Type": json }, body, signal: request.signal, proof: bodyHas("wake_id") });
-      const claim = (await response.json()) as Claim;
+      const claim = await this.#postClaim({ lease_ttl_ms: leaseMs, report_closes: reportClose }, request.signal);
       if (!claim.extensions && (reportClose === true || claim.lease_ttl_ms !== leaseMs)) {
         this.#reportOnce("extension", new Error("reportClose and a changed leaseMs have no effect while a server is of release 0.5 or earlier"));
       }
