@@ -39,13 +39,13 @@ test("the manual's worker handles earlier jobs, never yields, and gives up on a 
   await create("jobs/1", json, JSON.stringify([1, "bad", 2]), from);
   const errors = [];
   await runBlock(0, {
-    bucket: from, signal: stop.signal, onError: (error) => errors.push(error.message), giveUp: (name, job) => done.push([name, job]),
+    bucket: from, maxAttempts: 3, signal: stop.signal, onError: (error) => errors.push(error.message), giveUp: (name, job) => done.push([name, job]),
     resize(job) {
       if (job === "bad") throw new Error("bad");
       if (done.push(job) === 3) stop.abort();
     },
   });
-  assert.deepEqual([done, errors], [[1, ["jobs/1", "bad"], 2], Array(5).fill("bad")]);
+  assert.deepEqual([done, errors], [[1, ["jobs/1", "bad"], 2], Array(3).fill("bad")]);
   assert.equal((await (await call("GET", "__ds/subscriptions/resizer", undefined, `/v1/buckets/${from.name}/stream`)).json()).backlog.streams, 0);
 });
 
@@ -163,6 +163,39 @@ test("attempts and pauses are shared by all workers, and the status shows them",
   for (const n of range(4)) assert.ok(calls[n + 1].at - calls[n].at >= 90 * 2 ** n, `pause ${n}`);
   const { count, error } = await attemptOf(id, `${id}/bad`);
   assert.deepEqual([count, error], [calls.length, "x".repeat(256)]);
+});
+
+test("a broken worker leaves a failed job to a standby", async (t) => {
+  const [id, fetch] = [await subscribe(), recorder()];
+  await create(`${id}/a`, json, "1");
+  let began;
+  start(t, id, { handler: () => ((began = true), until(() => fetch.claims > 0).then(() => assert.fail("no database"))) });
+  await until(() => began);
+  const standby = start(t, id, { fetch });
+  await acknowledged(id, `${id}/a`);
+  assert.deepEqual(standby.messages(`${id}/a`), [1]);
+});
+
+test("a failure costs one claim, and none while a call or a pause runs", async (t) => {
+  const [id, fetch] = [await subscribe(), recorder()];
+  const paused = await create(`${id}/paused`, json, "1");
+  const { wake_id, generation, token, streams } = await (await call("POST", `__ds/subscriptions/${id}/claim`, { worker: "earlier" })).json();
+  const attempts = [{ stream: `${id}/paused`, offset: streams[0].acked_offset, count: 20 }]; // so that the next pause is a minute
+  await globalThis.fetch(`${server}/v1/stream/__ds/subscriptions/${id}/ack`, {
+    method: "POST", headers: { Authorization: `Bearer ${token}` }, body: JSON.stringify({ wake_id, generation, attempts, done: true }),
+  });
+  const worker = start(t, id, { fetch, handler: ({ name, signal }) => (name.endsWith("slow") ? aborted(signal) : assert.fail("bad")) });
+  await until(() => fetch.claims === 2);
+  const lists = fetch.lists();
+  await until(() => fetch.lists() >= lists + 2);
+  assert.deepEqual([fetch.claims, worker.errors.length], [2, 1]);
+  await paused.handle().delete();
+  await create(`${id}/slow`, json, "2");
+  await until(async () => (await attemptOf(id, `${id}/slow`))?.running);
+  const [claims, errors] = [fetch.claims, worker.errors.length];
+  await create(`${id}/bad`, json, "3");
+  await until(() => worker.errors.length >= errors + 2);
+  assert.equal(fetch.claims, claims);
 });
 
 test("a lease gets a fresh token each hour, until the credential is refused", async (t) => {

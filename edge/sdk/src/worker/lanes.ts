@@ -25,11 +25,18 @@ export interface Context<T> {
   onStatus: (failure?: Failure) => void;
 }
 
+/** How the turns of a lease went. */
+export interface Outcome {
+  /** Whether any work was finished. */
+  succeeded: boolean;
+  /** If the last turn has failed, when its stream is retried. It is set only with the extension, which lets any worker wait for that. */
+  retryAt?: number;
+}
+
 /** The state of one lease. */
-interface Term {
+interface Term extends Outcome {
   lease: Lease;
   queue: Queue;
-  succeeded: boolean;
   /** The lease is kept until then. */
   keepUntil: number;
 }
@@ -72,8 +79,8 @@ export class Lanes<T> {
     while (this.#turns.size > 0) await this.#changed.wait();
   }
 
-  /** Works until nothing is pending, the lease is lost, or the worker has stopped. It reports whether any work was finished. */
-  async serve(claim: Claim, sentAt: number): Promise<boolean> {
+  /** Works until nothing is pending, a failure leaves nothing to do, the lease is lost, or the worker has stopped. */
+  async serve(claim: Claim, sentAt: number): Promise<Outcome> {
     const { stop, options } = this.context;
     const [term, claimedAt] = [this.#begin(claim, sentAt), now()];
     const { lease, queue } = term;
@@ -83,13 +90,14 @@ export class Lanes<T> {
       const hasRoom = (): boolean => !stop.aborted && this.#turns.size < options.concurrency;
       for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns)); ) this.#start(term, cursor);
       const busy = [...this.#turns.values()].some((turn) => turn.term === term);
+      if (term.retryAt !== undefined && this.#turns.size === 0) break; // this worker may be what is broken
       const lingers = now() < term.keepUntil;
       if (!busy && (stop.aborted || !(lingers || (lease.extended && queue.waiting > 0)))) break;
       const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, lingers ? term.keepUntil : Infinity);
       await this.#changed.wait(undefined, next === Infinity ? undefined : next - now());
     }
     await lease.end(stop);
-    return term.succeeded;
+    return term;
   }
 
   #begin(claim: Claim, sentAt: number): Term {
@@ -149,7 +157,7 @@ export class Lanes<T> {
       if (!batch) return false;
       await this.#call(turn, batch);
       term.lease.ack({ stream: cursor.name, from: cursor.offset, offset: batch.offset, closed: (batch.closed && this.context.options.reportClose) || undefined });
-      term.succeeded = true;
+      [term.succeeded, term.retryAt] = [true, undefined];
       Object.assign(cursor, { offset: batch.offset, skippedBytes: 0, attempts: fromJson(), failures: 0 });
       // Without the extension, a busy stream must not prolong the claim.
       return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
@@ -164,6 +172,7 @@ export class Lanes<T> {
       const changed = !turn.called && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained");
       if (changed && term.lease.extended) return false;
       record(term, cursor, failed(cursor.attempts, ++cursor.failures, error));
+      if (term.lease.extended) term.retryAt = cursor.attempts.due;
       if (!changed || cursor.failures > 1) this.context.report(error, cursor.name);
       return true;
     }

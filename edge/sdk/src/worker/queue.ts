@@ -26,7 +26,8 @@ export class Queue {
     for (const stream of streams) {
       const [cursor, known] = [cursorOf(stream), previous && previous.#cursors.get(stream.path)];
       if (known?.offset === cursor.offset && (!recorded || known.attempts.count === cursor.attempts.count)) {
-        [cursor.attempts, cursor.failures] = [known.attempts, known.failures];
+        const due = Math.max(known.attempts.due, cursor.attempts.due); // another worker's read may have failed since
+        [cursor.attempts, cursor.failures] = [{ ...known.attempts, due }, known.failures];
       }
       this.put(cursor);
     }

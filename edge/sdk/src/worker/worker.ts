@@ -7,7 +7,7 @@ import { bodyHas } from "../proofs.js";
 import { Stream } from "../stream.js";
 import { escapeName } from "../urls.js";
 import { Condition, Scope, sleep } from "../wait.js";
-import { Lanes } from "./lanes.js";
+import { Lanes, type Outcome } from "./lanes.js";
 import { type Claim, isExtended, releaseMs } from "./lease.js";
 import { checkOptions, type Work, type WorkOptions } from "./options.js";
 import { type Failure, readSubscription, subscribe } from "./subscribe.js";
@@ -18,6 +18,9 @@ const pollMs = 30_000;
 
 /** The longest pause after a claim in which no stream succeeded. */
 const stalledMs = 1000;
+
+/** How long the other workers have to take the lease after a failure: the stream's pause, within these bounds. New work waits meanwhile. */
+const [shortestHandoverMs, longestHandoverMs] = [100, 400];
 
 /** How often a lease gets a fresh token. One lasts a day, so a failure can wait for the next time. */
 const tokenEveryMs = 3_600_000;
@@ -138,10 +141,11 @@ export class Worker<T> {
       const seen = this.#wakeCount;
       const claimed = await this.#persist(() => this.#claim());
       if (claimed) {
-        const [succeeded] = await Promise.all([this.#hold(...claimed), this.#trimWakes()]);
+        const [{ succeeded, retryAt }] = await Promise.all([this.#hold(...claimed), this.#trimWakes()]);
         // While work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the worker polls.
         if (succeeded) stalls = 0;
-        else await sleep(Math.min(100 * 2 ** stalls++, stalledMs), signal);
+        if (retryAt !== undefined) await sleep(Math.min(Math.max(retryAt - now(), shortestHandoverMs), longestHandoverMs), signal);
+        else if (!succeeded) await sleep(Math.min(100 * 2 ** stalls++, stalledMs), signal);
       } else if (seen === this.#wakeCount) {
         await this.#wakes.wait(signal, Math.min(this.#options.leaseMs, pollMs));
         // The subscription may be unable to wake. The claim finds out whether it is gone, or the server is.
@@ -150,7 +154,7 @@ export class Worker<T> {
     }
   }
 
-  async #hold(claim: Claim, sentAt: number): Promise<boolean> {
+  async #hold(claim: Claim, sentAt: number): Promise<Outcome> {
     const held = new Scope(); // the lease outlasts a stop by the handlers' grace
     if (isExtended(claim)) void this.#renewToken(claim, held.signal);
     try {
