@@ -43,25 +43,38 @@ test("a receiver handles every message in order, although it and the server fail
   await assert.rejects(builtIn.verifyWebhook(body, signature), /key is not in/);
 });
 
-// Serves the receiver of docs/use/sdk.md, as the page has it. Each read returns one message, and `tick` is the renewal's timer.
-async function manualsReceiver(t, resize, config = {}) {
+// Serves the receiver of docs/use/sdk.md, as the page has it. No lease expires, and the test runs the timers:
+// `tick` the renewals, `resume` the pauses, and `timeOut` the timeouts. Requests hang while `hangs` holds for their URL.
+async function manualsReceiver(t, resize) {
   const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/sdk.md`, "utf8");
   const [, recipe] = /```js\n(async function receive[^]*?)```/.exec(page);
-  const bucket = new Bucket(server, { bucket: fresh(), token, backoff, fetch: (url, init) => fetch(String(url).replace(/offset=/, "max_bytes=1&$&"), init) });
+  const [timers, pauses, timeouts, reports, logged, answers, wakes] = [new Set(), [], [], [], [], [], []];
+  const network = { hangs: () => false, hung: 0 };
+  async function send(url, init) {
+    if (!network.hangs(String(url))) return fetch(url, init);
+    network.hung++;
+    await once(init.signal, "abort");
+    throw init.signal.reason;
+  }
+  const bucket = new Bucket(server, { bucket: fresh(), token, backoff, fetch: send });
   await bucket.create();
-  const [timers, reports, logged, answers] = [new Set(), [], [], []];
   const imports = {
     bucket, resize, console: { error: (error) => logged.push(error.message), warn: (text) => logged.push(text) },
-    setInterval: (run) => (timers.add(run), run), clearInterval: (run) => timers.delete(run),
+    setInterval: (run) => (timers.add(run), run), clearInterval: (run) => timers.delete(run), setTimeout: (run) => pauses.push(run),
+    AbortSignal: { timeout: () => timeouts[timeouts.push(new AbortController()) - 1].signal },
     fetch: async (url, init) => {
-      const response = await fetch(url, init);
+      const response = await send(url, init);
       reports.push({ ...JSON.parse(init.body), status: response.status });
       return response;
     },
   };
   const receive = new Function(...Object.keys(imports), `${recipe} return receive;`)(...Object.values(imports));
   const receiver = createServer(async (request, response) => {
-    const { status } = await buffer(request).then((body) => receive(new Request("http://receiver/", { method: "POST", headers: request.headers, body }))).catch(() => ({ status: 500 }));
+    const { status } = await buffer(request).then((body) => {
+      const deliver = () => receive(new Request("http://receiver/", { method: "POST", headers: request.headers, body }));
+      wakes.push({ ...JSON.parse(body), deliver });
+      return deliver();
+    }).catch(() => ({ status: 500 }));
     answers.push(status);
     response.writeHead(status).end();
   });
@@ -69,10 +82,16 @@ async function manualsReceiver(t, resize, config = {}) {
   t.after(() => receiver.close().closeAllConnections());
   const [url, headers] = [`${server}/v1/buckets/${bucket.name}/stream/__ds/subscriptions/`, { Authorization: `Bearer ${token}`, "Content-Type": json }];
   const webhook = { url: `http://127.0.0.1:${receiver.address().port}/` };
-  const subscribe = async (id) => assert.equal((await fetch(url + id, { method: "PUT", headers, body: JSON.stringify({ type: "webhook", pattern: "jobs/*", webhook, ...config }) })).status, 201);
+  const subscribe = async (id) => assert.equal((await fetch(url + id, { method: "PUT", headers, body: JSON.stringify({ type: "webhook", pattern: "jobs/*", webhook, lease_ttl_ms: 600_000 }) })).status, 201);
   const status = async (id) => (await fetch(url + id, { headers })).json();
   const unsubscribe = (id) => fetch(url + id, { method: "DELETE", headers });
-  return { bucket, reports, logged, answers, subscribe, unsubscribe, status, timers, tick: () => Promise.all([...timers].map((run) => run())) };
+  return {
+    bucket, network, reports, logged, answers, wakes, timers, pauses, subscribe, unsubscribe, status,
+    tick: () => Promise.all([...timers].map((run) => run())),
+    resume: () => pauses.splice(0).forEach((run) => run()),
+    timeOut: () => timeouts.splice(0).forEach((timeout) => timeout.abort(new Error("timed out"))),
+    idle: () => until(async () => timers.size === 0 && (await status("resizer")).backlog.streams === 0),
+  };
 }
 
 test("the manual's receiver answers before its work, renews the lease, and handles the whole range", async (t) => {
@@ -81,35 +100,120 @@ test("the manual's receiver answers before its work, renews the lease, and handl
     await until(() => r.answers.length > 0);
     await r.tick();
     handled.push(job);
-  }, { lease_ttl_ms: 600_000 });
+  });
   await r.subscribe("resizer");
   await create("jobs/a", json, "[1,2,3]", r.bucket);
   await until(() => r.reports.some(({ done }) => done));
-  assert.deepEqual([handled, r.answers, r.logged, r.timers.size], [[1, 2, 3], [202], [], 0]);
-  assert.deepEqual(r.reports.map(({ status, acks, done }) => `${status} ${done ? "done" : acks ? "ack" : "renewal"}`), [...Array(3).fill(["200 renewal", "200 ack"]).flat(), "200 done"]);
+  assert.deepEqual([handled, r.answers, r.logged, r.timers.size, r.pauses], [[1, 2, 3], [202], [], 0, []]);
+  assert.deepEqual(r.reports.map(({ status, acks, done }) => [status, acks.length, done]), [[200, 0, false], [200, 0, false], [200, 1, false], [200, 1, false], [200, 1, true]]);
   const { status, backlog } = await r.status("resizer");
   assert.deepEqual([status, backlog.streams], ["active", 0]);
 });
 
-test("the manual's receiver repeats a job that throws, goes on with other streams, and refuses other subscriptions", async (t) => {
-  const handled = new Set();
-  let broken = true;
-  const r = await manualsReceiver(t, (job) => {
-    if (job === "bad" && broken) throw new Error("cannot resize");
-    handled.add(job);
-  }, { lease_ttl_ms: 1000 });
+test("the manual's receiver refuses other subscriptions, and starts no job for a wake that is over", async (t) => {
+  const handled = [];
+  const r = await manualsReceiver(t, (job) => handled.push(job));
   await r.subscribe("resizer");
   await r.subscribe("other");
-  await create("jobs/a", json, '["bad","after"]', r.bucket);
-  await create("jobs/b", json, '"good"', r.bucket);
-  await until(async () => handled.has("good") && (await r.status("resizer")).failure?.reason === "lease_expired");
-  broken = false;
-  await until(() => handled.has("after"));
-  assert.deepEqual([...handled], ["good", "bad", "after"]);
-  assert.ok(r.logged.includes("cannot resize"));
-  await until(async () => (await r.status("other")).failure?.http_status === 403);
+  await create("jobs/a", json, "1", r.bucket);
+  await until(async () => r.reports.some(({ done }) => done) && (await r.status("other")).failure?.http_status === 403);
   await r.unsubscribe("other");
+  await r.wakes.find((wake) => wake.subscription_id === "resizer").deliver();
+  await until(() => r.logged.length > 0);
+  assert.match(r.logged[0], /fenced/);
+  assert.deepEqual(handled, [1]);
 });
+
+test("the manual's receiver pauses after a job that throws, repeats only that job, and goes on with other streams", async (t) => {
+  const calls = [];
+  let broken = true;
+  const r = await manualsReceiver(t, (job) => {
+    calls.push(job);
+    if (job === "bad" && broken) throw new Error("cannot resize");
+  });
+  await r.subscribe("resizer");
+  await create("jobs/a", json, '["before","bad","after"]', r.bucket);
+  for (const [i, name] of ["b", "c"].entries()) {
+    await until(() => r.pauses.length > 0);
+    await create(`jobs/${name}`, json, `"${name}"`, r.bucket);
+    assert.equal(r.wakes.length, i + 1, "no wake comes during the pause");
+    r.resume();
+    await until(() => calls.includes(name));
+  }
+  await until(() => r.pauses.length > 0);
+  broken = false;
+  r.resume();
+  await r.idle();
+  assert.deepEqual(calls.filter((job) => job !== "bad"), ["before", "b", "c", "after"]);
+  assert.deepEqual([r.logged, r.wakes.length], [Array(3).fill("cannot resize"), 4]);
+});
+
+test("the manual's receiver ends a wake in which a read hangs", async (t) => {
+  const handled = [];
+  const r = await manualsReceiver(t, (job) => handled.push(job));
+  await r.subscribe("resizer");
+  r.network.hangs = (url) => url.includes("offset=");
+  await create("jobs/a", json, "1", r.bucket);
+  await until(() => r.network.hung > 0);
+  r.network.hangs = () => false;
+  r.timeOut();
+  await until(() => r.pauses.length > 0);
+  r.resume();
+  await r.idle();
+  assert.deepEqual([handled, r.wakes.length], [[1], 2]);
+});
+
+test("the manual's receiver keeps its lease during a long job, although a stream that it has acknowledged is deleted", async (t) => {
+  const calls = [];
+  const r = await manualsReceiver(t, async (job) => {
+    calls.push(job);
+    if (job !== "long") return;
+    await r.tick();
+    await r.bucket.stream("jobs/a").handle().delete();
+    await create("jobs/b", json, '"new"', r.bucket);
+    await r.tick();
+    await r.tick();
+    calls.push("end");
+  });
+  await r.subscribe("resizer");
+  await create("jobs/a", json, '["short","long"]', r.bucket);
+  await until(() => calls.includes("new"));
+  await r.idle();
+  assert.deepEqual([calls, r.logged], [["short", "long", "end", "new"], []]);
+});
+
+for (const [loss, lose] of Object.entries({
+  "is fenced": async (r) => {
+    const [{ callback_url: url, callback_token: grant, wake_id, generation }] = r.wakes;
+    const end = { method: "POST", headers: { Authorization: `Bearer ${grant}`, "Content-Type": json }, body: JSON.stringify({ wake_id, generation, done: true }) };
+    assert.equal((await fetch(url, end)).status, 200);
+    await r.tick();
+  },
+  "gets no answer": async (r) => {
+    r.network.hangs = (url) => url.endsWith("/callback");
+    const renewed = r.tick();
+    r.network.hangs = () => false;
+    r.timeOut();
+    await renewed;
+  },
+})) {
+  test(`the manual's receiver aborts its job, and neither acknowledges it nor starts the next, when a renewal ${loss}`, async (t) => {
+    const [calls, signals] = [[], []];
+    const r = await manualsReceiver(t, async (job, { signal }) => {
+      calls.push(job);
+      if (signals.push(signal) === 1) await once(signal, "abort"); // and returns as if it were done
+    });
+    await r.subscribe("resizer");
+    await create("jobs/a", json, "[1,2]", r.bucket);
+    await until(() => calls.length > 0);
+    await lose(r);
+    assert.ok(signals[0].aborted);
+    await until(() => r.pauses.length > 0);
+    r.resume();
+    await r.idle();
+    assert.deepEqual(calls, [1, 1, 2]);
+  });
+}
 
 const body = JSON.stringify({ subscription_id: "ü", streams: [{ path: "a", skipped_bytes: 7 }] });
 
