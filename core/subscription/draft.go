@@ -316,11 +316,21 @@ func (d *draft) named(ctx context.Context, paths []string) (links []wake.Link, e
 	return links, nil
 }
 
-// readLinks reads the links of paths that the draft lacks, in one call. For more than a batch, it reads all links.
+// readLinks reads the links of paths that the draft lacks. For more than a batch that may be most links, it reads all.
 func (d *draft) readLinks(ctx context.Context, paths []string) error {
-	if d.read || len(paths) > linkBatch {
+	if d.read || len(paths) > max(linkBatch, d.head.Links/2) {
 		return d.readAll(ctx)
 	}
+	for batch := range slices.Chunk(paths, linkBatch) {
+		if err := d.readBatch(ctx, batch); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readBatch is readLinks in one call.
+func (d *draft) readBatch(ctx context.Context, paths []string) error {
 	var missing, keys []string
 	for _, path := range paths {
 		if _, known := d.some[path]; !known {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"ursula/core/stream"
@@ -132,68 +133,85 @@ type List struct {
 // listWork does for all streams that are not running what otherwise waits for the end of the lease, and returns those that are
 // due. The caller runs committed after the commit.
 func (m *Manager) listWork(ctx context.Context, d *draft, v survey, attempts []AttemptAt) (list *List, committed func(), err error) {
-	running := make(map[string]bool)
+	keep := make(map[string]turn)
 	for _, a := range attempts {
 		if a.Running {
-			running[wake.NormalisePath(a.Stream)] = true
+			keep[wake.NormalisePath(a.Stream)] = turn{}
 		}
 	}
-	views, err := d.resting(ctx, v, running)
+	in := dirty{scope: linked}
+	if !v.all {
+		in = d.stagedSince(nil)
+		for path := range v.paths {
+			in.paths[path] = struct{}{}
+		}
+	}
+	views, err := d.resting(ctx, in, keep)
 	if err == nil {
 		err = d.retire(ctx, views)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	before := d.head.Links
+	views = d.remaining(views)
+	before := maps.Clone(d.staged)
 	b, err := d.discover(ctx, v.backlog.adopt(d.head, v.dirty), v.dirty)
-	if err == nil && d.head.Links != before {
-		views, err = d.resting(ctx, v, running)
+	if err != nil {
+		return nil, nil, err
 	}
+	found, err := d.resting(ctx, d.stagedSince(before), keep)
 	if err = cmp.Or(err, m.confirmBucket(ctx, d.head)); err != nil {
 		return nil, nil, err
 	}
 	m.noteOverflow(d, b)
-	views = d.remaining(views)
+	views = append(views, found...)
 	d.stamp(views)
 
-	keep, now := running, m.now()
-	var due []wake.View
-	for _, view := range views {
-		if view.Pending() || view.Finished() { // retire counts the finished ones
-			keep[view.Path] = true
-		}
-		if view.Pending() && view.Attempt.RetryIn(now) == 0 {
-			due = append(due, view)
+	now := m.now()
+	var due []*wake.View // views are too large to sort
+	for i := range views {
+		switch view := &views[i]; {
+		case view.Pending():
+			t := turnOf(view, now)
+			if keep[view.Path] = t; t.due(now) {
+				due = append(due, view)
+			}
+		case view.Finished(): // retire counts them
+			keep[view.Path] = turn{}
 		}
 	}
-	slices.SortFunc(due, func(a, b wake.View) int {
-		return cmp.Or(cmp.Compare(a.PendingSince(now), b.PendingSince(now)), byPath(a.Link, b.Link))
+	slices.SortFunc(due, func(a, b *wake.View) int {
+		return cmp.Or(cmp.Compare(a.PendingSince(now), b.PendingSince(now)), cmp.Compare(a.Path, b.Path))
 	})
-	list = &List{Streams: presentExtended(due[:min(len(due), MaxListed)], now)}
+	first := make([]wake.View, min(len(due), MaxListed))
+	for i := range first {
+		first[i] = *due[i]
+	}
+	list = &List{Streams: presentExtended(first, now)}
 	list.Failure = Description{Subscription: d.head, Stalled: v.stalled}.Failure()
 	return list, func() { m.surveyed(d.head.ID, v, keep, len(v.backlog.paths) > 0 || !b.empty()) }, nil
 }
 
-// resting is views for the surveyed and the staged links, apart from those of running streams.
-func (d *draft) resting(ctx context.Context, v survey, running map[string]bool) ([]wake.View, error) {
-	in := dirty{scope: linked}
-	if !v.all {
-		in = dirty{paths: make(map[string]struct{}, len(v.paths))}
-		for path := range v.paths {
-			in.paths[path] = struct{}{}
-		}
-		for path := range d.staged {
+// stagedSince returns the streams whose staged links were not among the earlier ones.
+func (d *draft) stagedSince(earlier map[string]*wake.Link) dirty {
+	in := dirty{paths: make(map[string]struct{})}
+	for path, link := range d.staged {
+		if link != nil && earlier[path] == nil {
 			in.paths[path] = struct{}{}
 		}
 	}
+	return in
+}
+
+// resting is views without the running streams.
+func (d *draft) resting(ctx context.Context, in dirty, running map[string]turn) ([]wake.View, error) {
 	links, err := d.known(ctx, in)
 	if err != nil {
 		return nil, err
 	}
 	views := make([]wake.View, 0, len(links))
 	for _, link := range links {
-		if running[link.Path] {
+		if _, is := running[link.Path]; is {
 			continue
 		}
 		info := d.tails[link.Path]

@@ -459,6 +459,118 @@ func TestIdleLinksCostAWorkerNothing(t *testing.T) {
 	})
 }
 
+func TestAListCostsTheSameHoweverManyStreamsArePending(t *testing.T) {
+	const links, lanes = 6000, 8
+	holding(t, subscription.Limits{Links: links}, subscription.Terms{}, func(h *holder) {
+		path := func(i int) string { return fmt.Sprintf("jobs/%04d", i) }
+		for i := range links + 100 {
+			h.streams.Write(path(i), "x")
+			h.streams.Close(path(i))
+			if i%1000 == 0 {
+				time.Sleep(time.Millisecond)
+			}
+		}
+		h.list()
+		h.list() // reads the links that the first has made
+		views := h.list()
+		synctest.Wait()
+		h.metadata.Fail(func(operation, key string) error {
+			if operation == "list" && strings.HasPrefix(key, "link/") {
+				t.Error("all links are read")
+			}
+			return nil
+		})
+		for round := 1; round <= 3; round++ {
+			synctest.Wait()
+			shown, reads := h.streams.Shown(), h.metadata.Reads()
+			h.streams.Delete(path(links - 10 - round))
+			views = h.send(subscription.Report{Acks: handled(views[:lanes]), List: true}).List.Streams
+			synctest.Wait()
+			shown, reads = h.streams.Shown()-shown, h.metadata.Reads()-reads
+			if most := subscription.MaxListed * 3 / 2; shown > most || reads > most {
+				t.Errorf("%d streams and %d records were read", shown, reads)
+			}
+			if len(views) != subscription.MaxListed {
+				t.Fatalf("the list has %d streams", len(views))
+			}
+			for i, view := range views {
+				if want := path(round*lanes + i); view.Path != want {
+					t.Fatalf("%s is listed in the place of %s", view.Path, want)
+				}
+			}
+		}
+	})
+}
+
+func TestPausedStreamsHideNoneThatIsDue(t *testing.T) {
+	holding(t, subscription.Limits{}, subscription.Terms{}, func(h *holder) {
+		var pauses []subscription.AttemptAt
+		for i := range subscription.MaxListed + 1 {
+			h.streams.Write(jobPath(i), "x")
+			pauses = append(pauses, h.attempt(jobPath(i), 0, subscription.Attempt{RetryIn: 5000}))
+		}
+		h.list()
+		time.Sleep(time.Second)
+		h.streams.Write("jobs/last", "x")
+		h.wantList("jobs/last", pauses...)
+		h.wantList("", h.attempt("jobs/last", 0, subscription.Attempt{RetryIn: 1000}))
+		h.wantList("")
+		time.Sleep(time.Second)
+		h.wantList("jobs/last")
+	})
+}
+
+// slowScans makes each read of a stream take a time and then return an error, and counts these reads.
+func (w *world) slowScans(path string, took time.Duration, err error) *atomic.Int64 {
+	scans := new(atomic.Int64)
+	w.streams.Fail(func(operation, read string) error {
+		if operation != "tail" || read != path {
+			return nil
+		}
+		scans.Add(1)
+		time.Sleep(took)
+		return err
+	})
+	return scans
+}
+
+func TestSlowScansLeaveAWorkerMostOfTheTime(t *testing.T) {
+	for _, failure := range []error{nil, errors.New("timeout")} {
+		holding(t, subscription.Limits{}, subscription.Terms{LeaseTTL: new(int64(wake.MaxLeaseTTL))}, func(h *holder) {
+			h.list()
+			h.list()
+			scans := h.slowScans("jobs/first", 5*time.Second, failure)
+			for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); time.Sleep(time.Second) {
+				if _, err := h.try(subscription.Report{List: true}); !errors.Is(err, failure) {
+					h.check(err)
+				}
+			}
+			if n := scans.Load(); n < 2 || n > 3 {
+				t.Errorf("%d scans that end with %v", n, failure)
+			}
+		})
+	}
+}
+
+func TestAppendsToAStreamWithoutRoomLeavePausesBetweenScans(t *testing.T) {
+	holding(t, subscription.Limits{Links: 1}, subscription.Terms{}, func(h *holder) {
+		h.send(subscription.Report{Done: true})
+		synctest.Wait()
+		scans := h.slowScans("jobs/first", 100*time.Millisecond, nil)
+		for range 200 {
+			h.streams.Write("jobs/waiting", "x")
+			time.Sleep(10 * time.Millisecond)
+		}
+		if n := scans.Load(); n > 11 {
+			t.Errorf("%d scans of 100 ms in 2 s", n)
+		}
+		h.streams.Close("jobs/first")
+		if time.Sleep(time.Second); h.describe("s").Phase != wake.Waking {
+			t.Error("there is room, and no wake")
+		}
+	})
+}
+
 // The worker commits whenever the driver is about to, so the driver would never succeed.
 func TestABusyWorkerLinksTheStreamsThatAListingFinds(t *testing.T) {
 	holding(t, subscription.Limits{}, subscription.Terms{}, func(h *holder) {

@@ -186,6 +186,7 @@ type entry struct {
 	delivery  *delivery
 	timer     *time.Timer
 	reports   *rate.Limiter // nil before the first
+	rested    time.Time     // until then changed streams wait, see scheduler.attend
 	contended time.Time     // until then reports wait for a contender
 }
 

@@ -128,8 +128,18 @@ func (s *scheduler) collect() {
 		s.missed()
 	}
 	for e := range due {
-		s.enqueue(e)
+		s.attend(e)
 	}
+}
+
+// attend is enqueue for changed streams. While streams wait for room, each reconciliation of an idle subscription reads all links.
+// So it rests for as long as the last one took, or appends to those streams would keep it running without a pause.
+func (s *scheduler) attend(e *entry) {
+	if rest := time.Until(e.rested); rest > 0 && e.idle && len(e.backlog.paths) > 0 {
+		s.enqueueAt(e, s.now()+rest.Milliseconds()+1)
+		return
+	}
+	s.enqueue(e)
 }
 
 // missed marks all streams dirty, because reports were lost.
@@ -236,8 +246,13 @@ func (s *scheduler) begin(e *entry) {
 			j.event, j.again = e.delivery.event, e.delivery.again
 		}
 		s.background(func() func() {
+			began := time.Now()
 			o, err := s.reconcile(j)
-			return func() { release(); s.reconciled(e, o, err) }
+			return func() {
+				release()
+				e.rested = time.Now().Add(time.Since(began))
+				s.reconciled(e, o, err)
+			}
 		})
 	})
 }
@@ -319,7 +334,7 @@ func (s *scheduler) act(e *entry, o outcome) {
 		e.idle = true
 	}
 	if e.wantsReconciliation() {
-		s.enqueue(e)
+		s.attend(e)
 	}
 }
 

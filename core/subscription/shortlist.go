@@ -1,24 +1,43 @@
 package subscription
 
 import (
+	"cmp"
 	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"ursula/core/subscription/wake"
 )
 
-// shortlist is the streams that are read when the holder of a lease asks for work: those that were pending, running or finished
+// shortlist is the streams that matter when the holder of a lease asks for work: those that were pending, running or finished
 // the last time, and those whose stream or link has changed since. It belongs to the scheduler's goroutine.
 type shortlist struct {
 	wakeID  string
-	paths   map[string]uint64 // with the number of their last change
+	paths   map[string]candidate
 	changes uint64
 	bytes   int64     // memory of the paths
-	scanned time.Time // when all links were read; the list is incomplete before
+	rescan  time.Time // when all links are read again; zero while the list is incomplete
 }
 
-// rescan is the time after which all links are read again, for changes that another node has made and not handed over.
-const rescan = 10 * time.Second
+// candidate is a stream on a shortlist.
+type candidate struct {
+	change uint64 // the number of its last change
+	turn   turn   // zero unless it was pending when it was read, and has not changed since
+}
+
+// turn is what decides the place of a pending stream in a list.
+type turn struct{ since, retryAt int64 }
+
+func turnOf(view *wake.View, now int64) turn {
+	return turn{view.PendingSince(now), view.Attempt.RetryAt}
+}
+
+func (t turn) due(now int64) bool { return wake.Attempt{RetryAt: t.retryAt}.RetryIn(now) == 0 }
+
+// rescanAfter returns the pause after a scan of all links, which finds the changes that another node has made and not handed over.
+// It grows with the scan's time, so that a slow server is not kept busy by scans.
+func rescanAfter(took time.Duration) time.Duration { return min(max(10*time.Second, 10*took), patrol) }
 
 func (l *shortlist) memory() int64 {
 	if l == nil {
@@ -37,7 +56,7 @@ func (s *scheduler) shortlist(e *entry, path string) {
 		l.bytes += pathMemory(path)
 	}
 	l.changes++
-	if l.paths[path] = l.changes; len(l.paths) > s.options.Limits.Links+maxPaths {
+	if l.paths[path] = (candidate{change: l.changes}); len(l.paths) > s.options.Limits.Links+maxPaths {
 		e.shortlist = nil
 	}
 }
@@ -58,9 +77,10 @@ func (s *scheduler) shortlistLinks(id string, staged map[string]*wake.Link) {
 
 // survey is what the scheduler knew when a request for work began. The streams are read afterwards.
 type survey struct {
-	list    *shortlist        // nil if another node drives the subscription
-	paths   map[string]uint64 // of the list
-	all     bool              // all links have to be read
+	began   time.Time
+	list    *shortlist           // nil if another node drives the subscription
+	paths   map[string]candidate // of the list
+	all     bool                 // all links have to be read
 	backlog backlog
 	dirty   dirty
 	stalled bool
@@ -68,7 +88,7 @@ type survey struct {
 
 // survey begins a request for work. It includes all reports before the call.
 func (m *Manager) survey(head wake.Subscription) (v survey) {
-	v.all = true
+	v.began, v.all = time.Now(), true
 	m.tell(func(s *scheduler) {
 		s.collect()
 		s.hints.Unmute()
@@ -80,13 +100,16 @@ func (m *Manager) survey(head wake.Subscription) (v survey) {
 		v.dirty.merge(e.judging)
 		v.dirty.merge(e.dirty)
 		if e.shortlist == nil || e.shortlist.wakeID != head.WakeID {
-			e.shortlist = &shortlist{wakeID: head.WakeID, paths: make(map[string]uint64)}
+			e.shortlist = &shortlist{wakeID: head.WakeID, paths: make(map[string]candidate)}
 			for path := range v.dirty.paths {
 				s.shortlist(e, path)
 			}
 		}
 		if v.list = e.shortlist; v.list != nil {
-			v.paths, v.all = maps.Clone(v.list.paths), time.Since(v.list.scanned) > rescan
+			v.paths, v.all = maps.Clone(v.list.paths), v.began.After(v.list.rescan)
+			if v.all && !v.list.rescan.IsZero() { // a scan that times out must not fail each request
+				v.list.rescan = v.began.Add(patrol)
+			}
 		}
 		if v.all {
 			e.refile = true
@@ -96,32 +119,67 @@ func (m *Manager) survey(head wake.Subscription) (v survey) {
 	return v
 }
 
-// surveyed ends a request for work that was committed. Of the streams that have not changed meanwhile, only those in keep stay on
-// the shortlist. Unless streams may wait for a link, none stays dirty by name, so the next request need not read them.
-func (m *Manager) surveyed(id string, v survey, keep map[string]bool, waiting bool) {
+// narrow leaves out the unchanged streams that cannot be in the list, because enough others come first. So a list costs the
+// same however many streams are pending. The request may change the turn of those that it names.
+func (v *survey) narrow(named dirty, now int64) {
+	if v.all || len(v.paths) <= MaxListed {
+		return
+	}
+	type place struct {
+		path  string
+		since int64
+	}
+	places := make([]place, 0, len(v.paths))
+	for path, c := range v.paths {
+		switch _, is := named.paths[path]; {
+		case is || c.turn == turn{}:
+		case c.turn.due(now):
+			places = append(places, place{path, min(c.turn.since, now)})
+		default:
+			places = append(places, place{path, now + 1})
+		}
+	}
+	slices.SortFunc(places, func(a, b place) int {
+		if a.since != b.since {
+			return cmp.Compare(a.since, b.since)
+		}
+		return strings.Compare(a.path, b.path)
+	})
+	for _, p := range places[min(len(places), MaxListed):] {
+		delete(v.paths, p.path)
+	}
+}
+
+// surveyed ends a request for work that was committed. Of the streams that it has read and that have not changed meanwhile, only
+// those in keep stay on the shortlist. Unless streams may wait for a link, none stays dirty by name, so the next request need not
+// read them.
+func (m *Manager) surveyed(id string, v survey, keep map[string]turn, waiting bool) {
 	m.tell(func(s *scheduler) {
 		e := s.entry(id)
 		if l := e.shortlist; l != nil && l == v.list {
 			e.dirty.widen(linked)
-			for path, change := range v.paths {
-				if l.paths[path] != change {
+			for path, c := range v.paths {
+				if l.paths[path].change != c.change {
 					continue
 				}
 				if !waiting {
 					e.dirty.remove(path)
 				}
-				if !keep[path] {
+				if t, kept := keep[path]; kept {
+					l.paths[path] = candidate{c.change, t}
+				} else {
 					delete(l.paths, path)
 					l.bytes -= pathMemory(path)
 				}
 			}
-			for path := range keep {
+			for path, t := range keep {
 				if _, known := l.paths[path]; !known {
 					s.shortlist(e, path)
+					l.paths[path] = candidate{l.changes, t}
 				}
 			}
 			if v.all {
-				l.scanned = time.Now()
+				l.rescan = time.Now().Add(rescanAfter(time.Since(v.began)))
 			}
 			s.limitWaiting(e)
 		}

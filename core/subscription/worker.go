@@ -251,6 +251,7 @@ func (m *Manager) apply(ctx context.Context, d *draft, r Report) (p Progress, co
 	var v survey
 	if r.List = r.List && !r.Done; r.List {
 		v, d.head.Listed = m.survey(d.head), true // before any tail is read
+		v.narrow(r.streams(), m.now())
 	}
 	if _, err := d.known(ctx, r.streams()); err != nil {
 		return p, nil, err
