@@ -22,6 +22,8 @@ export class WorkerProcess extends Process {
   stoppedAt = Infinity;
   // Affects a `share` of the requests `until` a time.
   network = { until: 0 };
+  // How much longer the answer to a list takes, and how many lists were sent.
+  lists = { ms: 0, sent: 0 };
   #stop = new AbortController();
   #cut = () => undefined;
 
@@ -92,7 +94,11 @@ export class WorkerProcess extends Process {
     const fault = this.clock.now < until && this.random.next() < share ? name : undefined;
     const { arrives = true, answer, lateMs = 0 } = networkFaults[fault] ?? {};
     const latency = () => 2 + this.random.below(7);
-    const respond = (response) => this.after(latency(), () => {
+    const isList = String(url).endsWith("/ack") && JSON.parse(body).list;
+    const slowMs = isList ? this.lists.ms : 0;
+    if (isList) this.lists.sent++;
+    if (slowMs) this.#trouble(2 * slowMs + 400);
+    const respond = (response) => this.after(latency() + slowMs, () => {
       if (answer === "error") reject(new TypeError("fetch failed"));
       else if (answer !== "none") resolve(new Response(response.body || null, response));
     });

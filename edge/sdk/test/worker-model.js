@@ -189,6 +189,27 @@ const histories = {
     world.stop();
     await world.pass(0);
   },
+  async "slow lists leave half of the time to other requests"(world) {
+    Object.assign(world, { fleet: 1, options: { concurrency: 1, batch: false }, jobOf: () => ({ kind: "slow", ms: 100 }) });
+    const name = `${world.server.id}/a`;
+    for (let i = 0; i < 40; i++) await world.append(name, world.streams.get(name));
+    await world.pass(100);
+    const lists = Object.assign(world.server.lease.holder.lists, { ms: 900, sent: 0 });
+    await world.pass(5400);
+    assert.ok(lists.sent >= 2 && lists.sent <= 3, `${lists.sent} lists`);
+    lists.ms = 0;
+  },
+  async "a call that blocks during a list does not delay the next"(world) {
+    const [{ id }, jobs] = [world.server, [{ kind: "slow", ms: 9000 }]];
+    Object.assign(world, { fleet: 1, options: { concurrency: 8 }, jobOf: () => jobs.shift() ?? {} });
+    await world.append(`${id}/a`);
+    await world.pass(500);
+    const { holder } = world.server.lease;
+    for (const { sent } = holder.lists; holder.lists.sent === sent; ) await world.pass(1);
+    holder.block(2000);
+    await world.pass(2010);
+    await world.append(`${id}/b`);
+  },
   async "a worker without a network aborts its calls before its lease expires"(world) {
     world.fleet = 2;
     await world.append(`${world.server.id}/a`, undefined, { job: { kind: "slow", ms: 5000, times: 1 } });

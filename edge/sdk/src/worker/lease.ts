@@ -45,7 +45,7 @@ export interface Note {
 
 /** The user of a lease. */
 export interface Holder {
-  /** Returns how long after a list of the pending streams it wants the next. */
+  /** Returns how long after the answer to a list of the pending streams it wants the next. */
   listEveryMs(): number;
   onList(reply: Reply): void;
   /** Gets the loss of the lease, each refused ack with its stream, and the errors of a request that keeps failing while the lease is held. */
@@ -54,7 +54,7 @@ export interface Holder {
   isCalling(): boolean;
 }
 
-/** How often a lease with the worker extension asks for news, such as the deletion of a running stream. */
+/** How long after the last answer with news a lease with the worker extension asks again, as for the deletion of a running stream. */
 export const pollMs = 400;
 
 /** How long an ack waits for the request that starts the next call. Each request is a synced write on the server. */
@@ -62,6 +62,16 @@ const lingerMs = 20;
 
 /** How long a worker that stops waits for the server. If there is no answer, the lease expires. */
 export const releaseMs = 3000;
+
+const tickMs = 100;
+
+/** Returns a function that stops it, and returns the time rounded up. It counts ticks, so that a handler which blocks the process adds only one. */
+function stopwatch(): () => number {
+  let [ms, timer]: [number, Timer?] = [0];
+  const tick = (): void => { [ms, timer] = [ms + tickMs, new Timer(tickMs, tick)]; };
+  tick();
+  return () => { timer?.cancel(); return ms; };
+}
 
 /** Keeps the lease of one claim. It has one request in flight, which renews the lease and carries all acks and notes so far. */
 export class Lease {
@@ -80,6 +90,8 @@ export class Lease {
   readonly #keeping: Promise<void>;
   readonly #requests = { sent: 0, answered: 0 };
   readonly #at = { renewed: 0, answered: now(), polled: now(), listed: now(), due: Infinity };
+  /** How long the server took for the last list. The next waits at least as long, so that slow lists leave time for acks. */
+  #listMs = 0;
   #ending = false;
   #expiry: Timer | undefined;
 
@@ -155,12 +167,10 @@ export class Lease {
       }
       done = this.#ending;
       const polls = time >= pollAt && !done;
-      const list = polls && time >= at.listed + this.holder.listEveryMs();
+      const list = polls && time >= at.listed + Math.max(this.holder.listEveryMs(), this.#listMs);
       const [acks, notes] = [[...this.acks.values()], [...new Map([...(polls ? this.#running : []), ...this.#notes]).values()]];
       this.#notes.clear();
       at.due = Infinity;
-      if (polls) at.polled = time;
-      if (list) at.listed = time;
       this.#requests.sent++;
       const reply = await this.#send(acks, notes, { done, list });
       for (const ack of acks) if (this.acks.get(ack.stream) === ack) this.acks.delete(ack.stream);
@@ -170,6 +180,8 @@ export class Lease {
       if (list) this.holder.onList(reply);
       this.#requests.answered++;
       at.answered = now();
+      if (polls) at.polled = at.answered;
+      if (list) at.listed = at.answered;
       this.#answered.notify();
     }
   }
@@ -192,11 +204,13 @@ export class Lease {
     }
   }
 
-  async #post(fields: object): Promise<Reply> {
+  async #post(fields: Record<string, unknown>): Promise<Reply> {
     const [sentAt, { wake_id, generation }] = [now(), this.claim];
     const body = JSON.stringify({ wake_id, generation, ...fields });
     const connection = this.connection.as(this.claim.token, this.#timeoutMs);
-    const response = await connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") });
+    const stop = fields.list ? stopwatch() : undefined;
+    const response = await connection.once(this.ackUrl, { method: "POST", headers: { "Content-Type": json }, body, signal: this.lost, proof: bodyHas("ok") })
+      .finally(() => { if (stop) this.#listMs = stop(); });
     this.#renewed(sentAt);
     return (await response.json()) as Reply;
   }
