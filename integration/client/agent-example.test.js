@@ -136,6 +136,19 @@ scene("a deploy lets an answer finish", async (s) => {
   expect([await s.settled(), s.callCount]).toEqual([["0 answers/r/0"], 1]);
 });
 
+scene("deploys never make a worker give up", async (s) => {
+  await start(s.bucket, request);
+  for (let deploys = 0; deploys < 5; deploys++) {
+    const worker = s.worker();
+    await s.calls.take();
+    await worker.terminate();
+  }
+  s.worker();
+  const settled = s.settled();
+  (await Promise.race([s.calls.take(), settled])).finish?.("at last");
+  expect((await settled).at(-1)).toBe("0 answers/r/5");
+});
+
 for (const end of ["terminate", "kill"]) {
   scene(`readers move on to a new answer after a worker's end by ${end}`, async (s) => {
     const { worker, next, call } = await s.begin();

@@ -100,7 +100,7 @@ test("a stop repeats no finished message, and a handler may finish within graceM
   const last = start(t, id);
   await acknowledged(id, `${id}/a`);
   assert.deepEqual([first, second, third, last].map((worker) => worker.messages(`${id}/a`)), [range(21), range(21, 20), [41], range(19, 41)]);
-  assert.deepEqual([second.batches[0].attempt, second.batches[1].attempt, last.batches[0].attempt], [2, 1, 2]);
+  assert.deepEqual([second.batches[0].attempt, second.batches[1].attempt, last.batches[0].attempt], [1, 1, 1], "a call that a stop has aborted is no attempt");
 });
 
 test("a worker keeps the lease during its grace", async (t) => {
@@ -247,7 +247,9 @@ test("a job that kills the process interrupts another at most twice, and is give
   for (const job of ["fatal", "long"]) await acknowledged(id, `${id}/${job}`);
   await end();
   const last = (job) => calls.findLast(([name]) => name === job)[1];
-  assert.ok(last("fatal") >= 4 && last("long") >= 3 && calls.filter(([job]) => job === "long").length <= 3, JSON.stringify(calls));
+  // A slow claim is taken for an outage, after which an attempt is repeated.
+  const attemptsOfLong = new Set(calls.filter(([job]) => job === "long").map(([, attempt]) => attempt));
+  assert.ok(last("fatal") >= 4 && last("long") >= 3 && attemptsOfLong.size <= 3, JSON.stringify(calls));
 });
 
 test("a stream that cannot be read is retried, and that is no attempt", async (t) => {
@@ -419,11 +421,14 @@ test("onError hears of a subscription that cannot wake, and of its deletion", as
 
 test("a handler may throw anything", async (t) => {
   const id = await subscribe();
-  const thrown = [...[null, ["invalid"], 404].map((message) => Object.assign(new Error(), { message })), Object.create(null)];
+  const revoked = Proxy.revocable({}, {});
+  revoked.revoke();
+  const errors = [null, ["invalid"], 404, Object.create(null)].map((message) => Object.assign(new Error(), { message }));
+  const thrown = [...errors, Object.create(null), undefined, null, Symbol("thrown"), 1n, "\ud800", revoked.proxy];
   for (const n of thrown.keys()) await create(`${id}/${n}`, json, String(n));
   const worker = start(t, id, { handler: ({ messages: [n], attempt }) => attempt === 1 && Promise.reject(thrown[n]) });
   for (const n of thrown.keys()) await acknowledged(id, `${id}/${n}`);
-  assert.deepEqual(new Set(worker.errors.map(({ error }) => error)), new Set(thrown));
+  assert.deepEqual(worker.errors.map(({ error }) => thrown.indexOf(error)).sort((a, b) => a - b), range(thrown.length));
 });
 
 test("a fork that is made again has the offset of its predecessor, but not its attempts", async (t) => {

@@ -6,6 +6,9 @@ import assert from "node:assert/strict";
 // How long work may wait while the holder of the lease has a free lane, and while no worker has the lease but one could take it.
 const [longestWaitMs, longestClaimMs] = [1000, 1100];
 
+// How long the requests take that release a lease, beside a short block.
+const longestReleaseMs = 800;
+
 const pauseAfterThrow = (count) => Math.min(100 * 2 ** (count - 1), 60_000);
 const pauseAfterCrash = (crashes, leaseMs) => (crashes > 2 ? leaseMs * 2 ** (crashes - 2) : 0);
 
@@ -21,6 +24,7 @@ export class Checks {
   #running = new Set();
   #expiries = 0;
   #lateRequests = 0;
+  #outages = 0;
 
   constructor(world) {
     this.world = world;
@@ -40,7 +44,7 @@ export class Checks {
     const [stream, messages, { lease }] = [world.streamOf(offset), world.messagesOf(call.work), world.server];
     const last = parseInt(offset) / stream.size;
     const [first, to] = [last - messages.length, last + Number(closed && world.reportClose)];
-    Object.assign(call, { stream, lease, first, to, from: first - skippedBytes / stream.size, expiries: this.#expiries, lateRequests: this.#lateRequests });
+    Object.assign(call, { stream, lease, first, to, from: first - skippedBytes / stream.size, expiries: this.#expiries, lateRequests: this.#lateRequests, outages: this.#outages });
     world.log(`${worker.name} begins ${stream.label} ${first}..${to}`, { attempt, skipped: first - call.from || undefined, closed: closed || undefined, job });
     this.#count("calls");
 
@@ -83,15 +87,20 @@ export class Checks {
     cursor.calls.push(call);
     // A request that was overtaken puts older attempts on the server.
     if (this.#lateRequests > cursor.lateRequests) return;
-    // A worker may record an attempt, and lose its lease before the call.
-    const [least, spare] = [(previous?.work.attempt ?? 0) + 1, this.#expiries - (previous ?? cursor).expiries];
-    assert.ok(attempt >= least && attempt <= least + spare, `the attempt is ${attempt}, want ${least} to ${least + spare}`);
+    // A call does not count if a stop has aborted it, or if its lease has expired and a claim after an outage finds it running.
+    if (previous) previous.excused = previous.stopped || (previous.lease.expired && this.#outages > previous.outages);
+    // A worker may record an attempt and lose its lease before the call, or lose it before it has recorded the stop.
+    const [earlier, spare] = [previous?.work.attempt ?? 0, this.#expiries - (previous ?? cursor).expiries];
+    const least = earlier + (previous?.excused ? 0 : 1);
+    const most = least + spare;
+    assert.ok(attempt >= least && attempt <= most, `the attempt is ${attempt}, want ${least} to ${most}`);
+    if (attempt === earlier) this.#count(previous.stopped ? "excused by a stop" : "excused by an outage");
     if (previous?.threwAt && !previous.lease.expired) {
       assert.ok(this.world.clock.now >= previous.threwAt + pauseAfterThrow(previous.work.attempt), "the retry after a throw is early");
       this.#count("retries");
     }
-    call.crashes = calls.filter((other) => other.killedAt).length;
-    if (previous?.killedAt) assert.ok(this.world.clock.now >= previous.killedAt + pauseAfterCrash(call.crashes, this.world.leaseMs), "the retry after a crash is early");
+    call.crashes = calls.filter((other) => other.killedAt && !other.excused).length;
+    if (previous?.killedAt && !previous.excused) assert.ok(this.world.clock.now >= previous.killedAt + pauseAfterCrash(call.crashes, this.world.leaseMs), "the retry after a crash is early");
     if (call.crashes < 2) return;
     assert.ok(!own.some((other) => other.crashes >= 2), "two streams with two crashes run at once");
     this.#count("suspects");
@@ -103,6 +112,7 @@ export class Checks {
     this.world.log(`${worker.name} aborts ${stream.label}`);
     call.aborted = true;
     const overdue = this.world.clock.now >= worker.stoppedAt + worker.options.graceMs;
+    call.stopped = overdue;
     assert.ok(overdue || stream.deleted || worker.troubled || this.#lateRequests > lateRequests, "a call is aborted without a reason");
   }
 
@@ -169,6 +179,10 @@ export class Checks {
     this.#lateRequests++;
   }
 
+  claimedAfterOutage() {
+    this.#outages++;
+  }
+
   claimed(lease) {
     const { holder, claim } = lease;
     this.world.log(`${holder.name} has the lease`, claim.streams.filter((s) => s.has_pending).map(({ acked_offset: at, skipped_bytes: skipped, attempt }) => ({ at, skipped, attempt })));
@@ -208,6 +222,10 @@ export class Checks {
       assert.ok(now <= worker.stoppedAt + worker.options.graceMs, `the call of ${stream.label} outlasts graceMs`);
       call.orphanedMs = stream.deleted && !worker.troubled ? (call.orphanedMs ?? 0) + ms : 0;
       assert.ok(call.orphanedMs <= longestWaitMs, `the call of ${stream.label} goes on after its deletion`);
+    }
+    if (lease && !lease.doubted && lease.holder.troubledUntil < lease.holder.stoppedAt) {
+      const { stoppedAt, options: { graceMs, leaseMs } } = lease.holder;
+      assert.ok(now <= stoppedAt + graceMs + leaseMs + longestReleaseMs, "a worker that has stopped keeps its lease");
     }
     const able = (lease ? (lease.doubted ? [] : [lease.holder]) : workers).filter((worker) => !worker.dead && !worker.stopping && !worker.troubled);
     for (const stream of streams.values()) {

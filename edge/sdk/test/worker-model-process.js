@@ -24,6 +24,8 @@ export class WorkerProcess extends Process {
   network = { until: 0 };
   // How much longer the answer to a list takes, and how many lists were sent.
   lists = { ms: 0, sent: 0 };
+  // Whether its last claim has failed, and when one was last answered after a failure, or slowly.
+  #claims = { failing: false, recoveredAt: -Infinity };
   #stop = new AbortController();
   #cut = () => undefined;
 
@@ -98,7 +100,10 @@ export class WorkerProcess extends Process {
     const slowMs = isList ? this.lists.ms : 0;
     if (isList) this.lists.sent++;
     if (slowMs) this.#trouble(2 * slowMs + 400);
+    const [isClaim, sentAt] = [String(url).endsWith("/claim"), this.clock.now];
+    if (isClaim && fault) this.#claims.failing = true;
     const respond = (response) => this.after(latency() + slowMs, () => {
+      if (isClaim && !fault) this.#claimAnswered(this.now - sentAt, response.lease);
       if (answer === "error") reject(new TypeError("fetch failed"));
       else if (answer !== "none") resolve(new Response(response.body || null, response));
     });
@@ -113,6 +118,13 @@ export class WorkerProcess extends Process {
       respond(answer === "503" ? unavailable : response);
     });
   }));
+
+  #claimAnswered(ms, lease) {
+    const [claims, { checks, leaseMs }] = [this.#claims, this.world];
+    if (claims.failing || ms > leaseMs / 3) claims.recoveredAt = this.now;
+    claims.failing = ms >= timeoutMs;
+    if (lease && this.now < claims.recoveredAt + 2 * leaseMs) this.emit(() => checks.claimedAfterOutage());
+  }
 
   // Returns a live read of the wake stream.
   #listen(signal) {

@@ -220,6 +220,50 @@ const histories = {
     Object.assign(world, { fleet: 1, options: { concurrency: 8 } });
     await world.append(`${world.server.id}/a`, undefined, { job: { kind: "kill", ms: 200, times: 3 } });
     await world.append(`${world.server.id}/b`, undefined, { job: { kind: "slow", ms: 500, times: 3 } });
+    await world.pass(100);
+    const isExplained = ({ attempt }) => attempt?.crashes === 2 && !attempt.running && /^waits while another stream with two crashes/.test(attempt.error);
+    for (; !(await world.server.pending()).some(isExplained); await world.pass(100)) assert.ok(world.clock.now < 4 * leaseMs, "the status does not say why a stream waits");
+  },
+  async "outages of the server are neither crashes nor attempts, for the holder and for a standby"(world) {
+    const attempts = [];
+    Object.assign(world, { fleet: 2, options: { concurrency: 8, batch: true }, jobOf: ({ attempt }) => (attempts.push(attempt), { kind: "slow", ms: 20_000 }) });
+    for (const name of "ab") await world.append(`${world.server.id}/${name}`);
+    await world.pass(1000);
+    for (const holderIsLate of [false, true, false]) {
+      const { holder } = world.server.lease;
+      for (const worker of world.workers) worker.fail("lost request", 1, 2 * leaseMs + ((worker === holder) === holderIsLate ? 1000 : 0));
+      await world.pass(2 * leaseMs + 2000);
+      assert.equal(world.server.lease.holder !== holder, holderIsLate);
+    }
+    assert.deepEqual(attempts, Array(8).fill(1));
+    await world.pass(2 * leaseMs);
+    world.server.lease.holder.kill();
+    await world.pass(leaseMs + 1000);
+    assert.deepEqual(attempts.slice(8), [2, 2], "a crash after the outage counts");
+  },
+  async "a handler that ignores a stop keeps the lease for one more lease, and is neither an attempt nor acknowledged"(world) {
+    Object.assign(world, { fleet: 1, options: { graceMs: 1000 } });
+    await world.append(`${world.server.id}/a`, undefined, { job: { kind: "deaf", ms: 4 * leaseMs, times: 1 } });
+    await world.pass(500);
+    const { holder } = world.server.lease;
+    holder.stop();
+    await world.pass(0);
+    await world.pass(leaseMs + 900);
+    assert.equal(world.server.lease.holder, holder);
+    await world.pass(1000);
+    assert.ok(world.checks.allAcknowledged && !holder.dead);
+  },
+  async "a call that a stop has aborted is no attempt, also if its process is then killed"(world) {
+    const attempts = [];
+    Object.assign(world, { fleet: 1, options: { graceMs: 0 }, jobOf: ({ attempt }) => (attempts.push(attempt) === 1 ? { kind: "deaf", ms: 5000 } : {}) });
+    await world.append(`${world.server.id}/a`);
+    await world.pass(500);
+    const { holder } = world.server.lease;
+    holder.stop();
+    await world.pass(100);
+    holder.kill();
+    await world.pass(leaseMs + 1000);
+    assert.deepEqual(attempts.slice(0, 2), [1, 1]);
   },
 };
 

@@ -9,6 +9,7 @@ const longestCrashPauseMs = 3_600_000;
 const errorLength = 256;
 
 export interface Attempts {
+  /** The calls that have thrown or crashed, and the running one. */
   readonly count: number;
   /** How many of the calls were running when their worker died or lost its lease. */
   readonly crashes: number;
@@ -34,11 +35,18 @@ export const toJson = ({ due, ...rest }: Attempts): AttemptsJson => ({ ...rest, 
 
 export const started = (before: Attempts): Attempts => ({ ...before, count: before.count + 1, running: true, due: 0 });
 
+/** Ends a call that says nothing about its work, because a stop or an outage of the server has ended it. */
+export const excused = (attempts: Attempts): Attempts => ({ ...attempts, count: Math.max(attempts.count - 1, 0), running: false });
+
 /** `failures` also counts the reads that have failed, which are no calls. */
 export function failed(attempts: Attempts, failures: number, error: unknown): Attempts {
   const pause = Math.min(firstPauseMs * 2 ** (Math.max(failures, attempts.count) - 1), longestPauseMs);
-  return { ...attempts, running: false, due: now() + pause, error: describe(error).slice(0, errorLength) };
+  return { ...attempts, running: false, due: now() + pause, error: explain(attempts, describe(error)).slice(0, errorLength) };
 }
+
+/** Tells the operator why a suspect does not run. That comes first, because the end of a long error is cut. */
+const explain = (attempts: Pick<Attempts, "crashes">, error: string): string =>
+  isSuspect(attempts) ? `waits while another stream with two crashes runs; last error: ${error}` : error;
 
 /** A handler may throw anything, also an error whose message is not text. */
 function describe(error: unknown): string {
@@ -56,7 +64,7 @@ function describe(error: unknown): string {
 export function crashed(attempts: Attempts, leaseMs: number): Attempts {
   const crashes = attempts.crashes + 1;
   const due = isSuspect(attempts) ? now() + Math.min(leaseMs * 2 ** (crashes - 2), longestCrashPauseMs) : 0;
-  return { ...attempts, crashes, running: false, due, error: "the worker died or lost its lease" };
+  return { ...attempts, crashes, running: false, due, error: explain({ crashes }, "the worker died or lost its lease") };
 }
 
-export const isSuspect = ({ crashes }: Attempts): boolean => crashes >= 2;
+export const isSuspect = ({ crashes }: Pick<Attempts, "crashes">): boolean => crashes >= 2;

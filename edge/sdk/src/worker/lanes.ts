@@ -4,7 +4,7 @@ import { hasCode } from "../errors.js";
 import type { Batch } from "../live.js";
 import { escapeName } from "../urls.js";
 import { abortable, Condition } from "../wait.js";
-import { type Attempts, crashed, failed, fromJson, started } from "./attempts.js";
+import { type Attempts, crashed, excused, failed, fromJson, started } from "./attempts.js";
 import { type Ack, type Claim, type ClaimedStream, type Holder, isExtended, Lease, pollMs } from "./lease.js";
 import type { Work, WorkOptions } from "./options.js";
 import { type Cursor, Queue } from "./queue.js";
@@ -23,6 +23,15 @@ export interface Context<T> {
   stop: AbortSignal;
   report: (error: unknown, name?: string) => void;
   onStatus: (failure?: Failure) => void;
+}
+
+/** A claim that the server has granted. */
+export interface Grant {
+  claim: Claim;
+  /** When its request was sent. */
+  sentAt: number;
+  /** Whether the server was away just before, so that the last lease has probably ended for that reason. */
+  afterOutage: boolean;
 }
 
 /** How the turns of a lease went. */
@@ -58,13 +67,18 @@ export class Lanes<T> {
   readonly #changed = new Condition();
   readonly #reader: Connection;
   #last: Term | undefined;
+  /** When the handlers' grace after a stop has ended. */
+  #graceEndedAt = Infinity;
 
   constructor(private readonly context: Context<T>) {
     const { connection, stop, options: { graceMs = 0 } } = context;
     this.#reader = connection.with({ maxRetries: 1 }); // an unreadable stream must not keep its lane
     stop.addEventListener("abort", () => {
       this.#abort(stop.reason, ({ called }) => !called || graceMs === 0);
-      const grace = new Timer(graceMs, () => { this.#abort(stop.reason); });
+      const grace = new Timer(graceMs, () => {
+        this.#graceEndedAt = now();
+        this.#abort(stop.reason);
+      });
       void this.drained().then(() => grace.cancel());
     });
   }
@@ -80,9 +94,9 @@ export class Lanes<T> {
   }
 
   /** Works until nothing is pending, a failure leaves nothing to do, the lease is lost, or the worker has stopped. */
-  async serve(claim: Claim, sentAt: number): Promise<Outcome> {
+  async serve(grant: Grant): Promise<Outcome> {
     const { stop, options } = this.context;
-    const [term, claimedAt] = [this.#begin(claim, sentAt), now()];
+    const [term, claimedAt] = [this.#begin(grant), now()];
     const { lease, queue } = term;
     while (lease.held()) {
       // Without the extension, new work waits for the next claim, so retries must not prolong this one.
@@ -93,14 +107,16 @@ export class Lanes<T> {
       if (term.retryAt !== undefined && this.#turns.size === 0) break; // this worker may be what is broken
       const lingers = now() < term.keepUntil;
       if (!busy && (stop.aborted || !(lingers || (lease.extended && queue.waiting > 0)))) break;
-      const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, lingers ? term.keepUntil : Infinity);
+      const releaseAt = this.#graceEndedAt + grant.claim.lease_ttl_ms; // a handler that ignores its signal must not keep the standbys waiting
+      if (now() >= releaseAt) break;
+      const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, lingers ? term.keepUntil : Infinity, releaseAt);
       await this.#changed.wait(undefined, next === Infinity ? undefined : next - now());
     }
     await lease.end(stop);
     return term;
   }
 
-  #begin(claim: Claim, sentAt: number): Term {
+  #begin({ claim, sentAt, afterOutage }: Grant): Term {
     const { connection, url, stop, report, onStatus } = this.context;
     // What was finished when the last lease ended need not be repeated, unless another worker has moved the cursor.
     const [finished, pending]: [Ack[], ClaimedStream[]] = [[], []];
@@ -128,7 +144,9 @@ export class Lanes<T> {
       new Timer(0, () => { this.#abort(lease.lost.reason, (turn) => turn.term === term); });
     });
     for (const ack of finished) lease.ack(ack);
-    for (const cursor of queue.cursors()) if (cursor.attempts.running) record(term, cursor, crashed(cursor.attempts, claim.lease_ttl_ms));
+    for (const cursor of queue.cursors()) {
+      if (cursor.attempts.running) record(term, cursor, afterOutage ? excused(cursor.attempts) : crashed(cursor.attempts, claim.lease_ttl_ms));
+    }
     return term;
   }
 
@@ -163,9 +181,9 @@ export class Lanes<T> {
       return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
     } catch (error) {
       if (!turn.called) cursor.attempts = before;
-      if (term.lease.lost.aborted) return true; // the next claim counts a running call as a crash
+      if (term.lease.lost.aborted) return true; // the next claim judges a running call
       if (signal.aborted) {
-        record(term, cursor, { ...cursor.attempts, running: false });
+        record(term, cursor, { ...before, running: false });
         return false;
       }
       // The next list or claim has other offsets for a stream that was deleted, replaced or trimmed, or lacks it.
@@ -209,7 +227,14 @@ export class Lanes<T> {
     if (work !== all) term.keepUntil = now() + afterWakeEventMs;
     if (!this.#hasNews(work, work)) return;
     turn.called = true;
-    await this.context.handler(work);
+    // The handler may never return, and the platform may kill the process for that.
+    const excuse = (): void => { if (this.context.stop.aborted && !lease.lost.aborted) record(term, cursor, excused(cursor.attempts)); };
+    signal.addEventListener("abort", excuse);
+    try {
+      await this.context.handler(work);
+    } finally {
+      signal.removeEventListener("abort", excuse);
+    }
     signal.throwIfAborted(); // an aborted handler may have returned early
   }
 }

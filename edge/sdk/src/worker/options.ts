@@ -7,7 +7,10 @@ export interface Work<T = unknown> extends Batch<T> {
   name: string;
   /** How many bytes before this batch were trimmed before they were acknowledged. If there are any, the batch may be empty. */
   skippedBytes: number;
-  /** 1 for the first call at this position of the stream. It also counts the calls of other workers, and those that a stop or a crash has ended. */
+  /**
+   * 1 plus the earlier calls at this position of the stream that threw or crashed, in any worker. Those that a stop or an outage of the server
+   * has ended do not count. Give up only with `batch: false`, because a batch may have grown since, and has other messages than the bad one.
+   */
   attempt: number;
   /**
    * Aborts when the worker stops (after `graceMs`), may have lost its lease, or the stream is deleted. The batch is then not acknowledged,

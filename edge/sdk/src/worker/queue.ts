@@ -27,7 +27,8 @@ export class Queue {
       const [cursor, known] = [cursorOf(stream), previous && previous.#cursors.get(stream.path)];
       if (known?.offset === cursor.offset && (!recorded || known.attempts.count === cursor.attempts.count)) {
         const due = Math.max(known.attempts.due, cursor.attempts.due); // another worker's read may have failed since
-        [cursor.attempts, cursor.failures] = [{ ...known.attempts, due }, known.failures];
+        const { attempts } = recorded && known.attempts.running ? cursor : known; // another worker may have excused that call, and made its own
+        [cursor.attempts, cursor.failures] = [{ ...attempts, due }, known.failures];
       }
       this.put(cursor);
     }

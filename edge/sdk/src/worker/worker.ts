@@ -7,7 +7,7 @@ import { bodyHas } from "../proofs.js";
 import { Stream } from "../stream.js";
 import { escapeName } from "../urls.js";
 import { Condition, Scope, sleep } from "../wait.js";
-import { Lanes, type Outcome } from "./lanes.js";
+import { type Grant, Lanes, type Outcome } from "./lanes.js";
 import { type Claim, isExtended, releaseMs } from "./lease.js";
 import { checkOptions, type Work, type WorkOptions } from "./options.js";
 import { type Failure, readSubscription, subscribe } from "./subscribe.js";
@@ -46,6 +46,8 @@ export class Worker<T> {
   /** The code of the subscription's failure. */
   #status: string | undefined;
   #failure: { error: unknown } | undefined;
+  /** When the last outage of the server has ended. It begins with a claim that fails or is slow, and lasts until one is answered. */
+  #outageEnd = -Infinity;
 
   /** `root` is the URL of the bucket's root. */
   constructor(client: Client, root: string, private readonly id: string, options: WorkOptions, handler: (work: Work<T>) => unknown) {
@@ -141,7 +143,7 @@ export class Worker<T> {
       const seen = this.#wakeCount;
       const claimed = await this.#persist(() => this.#claim());
       if (claimed) {
-        const [{ succeeded, retryAt }] = await Promise.all([this.#hold(...claimed), this.#trimWakes()]);
+        const [{ succeeded, retryAt }] = await Promise.all([this.#hold(claimed), this.#trimWakes()]);
         // While work is pending, the server wakes at once, and not again for new work. So wakes say nothing, and the worker polls.
         if (succeeded) stalls = 0;
         if (retryAt !== undefined) await sleep(Math.min(Math.max(retryAt - now(), shortestHandoverMs), longestHandoverMs), signal);
@@ -154,11 +156,11 @@ export class Worker<T> {
     }
   }
 
-  async #hold(claim: Claim, sentAt: number): Promise<Outcome> {
+  async #hold(grant: Grant): Promise<Outcome> {
     const held = new Scope(); // the lease outlasts a stop by the handlers' grace
-    if (isExtended(claim)) void this.#renewToken(claim, held.signal);
+    if (isExtended(grant.claim)) void this.#renewToken(grant.claim, held.signal);
     try {
-      return await this.#lanes.serve(claim, sentAt);
+      return await this.#lanes.serve(grant);
     } finally {
       held.abort();
     }
@@ -186,8 +188,8 @@ export class Worker<T> {
     return (await response.json()) as Claim;
   }
 
-  /** Returns a claim and the time of its request, unless there is no work or another worker has it. A stop waits briefly for the answer, to release the lease. */
-  async #claim(): Promise<[Claim, number] | undefined> {
+  /** Returns a claim, unless there is no work or another worker has it. A stop waits briefly for the answer, to release the lease. */
+  async #claim(): Promise<Grant | undefined> {
     this.#scope.signal.throwIfAborted();
     const { leaseMs, reportClose } = this.#options;
     const [sentAt, request] = [now(), new Scope()];
@@ -198,14 +200,24 @@ export class Worker<T> {
       if (!claim.extensions && (reportClose === true || claim.lease_ttl_ms !== leaseMs)) {
         this.#reportOnce("extension", new Error("reportClose and a changed leaseMs have no effect while a server is of release 0.5 or earlier"));
       }
-      return [claim, sentAt];
+      this.#answered(sentAt);
+      // A server that comes back may let the last lease run out first.
+      return { claim, sentAt, afterOutage: now() < this.#outageEnd + 2 * leaseMs };
     } catch (error) {
-      if (hasCode(error, "no-pending-work", "already-claimed")) return undefined;
-      throw error;
+      if (!hasCode(error, "no-pending-work", "already-claimed")) {
+        this.#outageEnd = Infinity;
+        throw error;
+      }
+      this.#answered(sentAt);
+      return undefined;
     } finally {
       this.#scope.signal.removeEventListener("abort", giveUp);
       request.abort();
     }
+  }
+
+  #answered(sentAt: number): void {
+    if (this.#outageEnd === Infinity || now() - sentAt > this.#options.leaseMs / 3) this.#outageEnd = now();
   }
 
   /** A refusal is reported once, and other failures wait for the next time. */
