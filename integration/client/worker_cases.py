@@ -159,9 +159,26 @@ class Cases(unittest.TestCase):
         worker.stop(0)
         running.result()
         self.assertTrue(call.job.cancelled.is_set())
-        self.assertEqual(self.pending()["jobs/a"]["attempt"], {"count": 1})
+        self.assertNotIn("attempt", self.pending()["jobs/a"])
+        call.finish()
         self.start()
-        self.expect(1, 2)
+        self.expect(1)
+
+    def test_an_outage_is_no_crash_for_a_standby(self) -> None:
+        self.add("a", 1)
+        worker, running = self.start()
+        self.expect(1)
+        ack = self.link.renewals(1)
+        self.link.down = True
+        worker.stop(0)
+        running.result()
+        self.release(ack)
+        self.link = Link()
+        self.link.faults.append("refuse")
+        self.start()
+        self.expect(1)
+        attempt = self.pending()["jobs/a"]["attempt"]
+        self.assertEqual(attempt, {"count": 1, "running": True})
 
     def test_jobs_that_saw_two_crashes_run_one_by_one(self) -> None:
         self.add("a", "suspect")
@@ -211,7 +228,7 @@ class Cases(unittest.TestCase):
         self.link.down = False
         self.expect("next")
         running.finish()
-        self.expect("running", 2)
+        self.expect("running")
 
     def test_a_lost_lease_cancels_jobs(self) -> None:
         self.add("a", 1)

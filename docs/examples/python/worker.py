@@ -26,6 +26,11 @@ class Job:
     started: bool = False
 
 
+def _excused(attempt: dict[str, Any]) -> dict[str, Any]:
+    """Take back an attempt that a stop or an outage of the server has ended."""
+    return attempt | {"count": max(attempt.get("count", 0) - 1, 0), "running": False}
+
+
 @dataclass
 class Worker:
     client: httpx.Client
@@ -42,7 +47,7 @@ class Worker:
         self._claim: dict[str, Any] = {}
         self._changed = threading.Event()
         self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
-        self._claimed = 0.0
+        self._claimed, self._away = 0.0, -math.inf
 
     def stop(self, grace: float = 20) -> None:
         """Start no more jobs, and cancel the running ones after grace seconds."""
@@ -74,6 +79,7 @@ class Worker:
                 return self._report(done)
         except httpx.TransportError as error:
             log.warning("the server is away: %r", error)
+            self._away = time.monotonic()
         except httpx.HTTPStatusError as error:
             status, text = error.response.status_code, error.response.text
             log.warning("the server answered %d %.200s", status, text)
@@ -86,6 +92,8 @@ class Worker:
             elif status != 429 and status < 500:
                 self._claim = {}
                 raise
+            else:
+                self._away = time.monotonic()
         return False
 
     def _take_lease(self) -> bool:
@@ -121,7 +129,7 @@ class Worker:
             "wake_id": self._claim["wake_id"],
             "generation": self._claim["generation"],
             "acks": [r for r in records if "count" not in r],
-            "attempts": [r | {"running": r["running"] and not done} for r in attempts],
+            "attempts": [_excused(r) if done and r["running"] else r for r in attempts],
             "done" if done else "list": True,
         }
         sent, token = time.monotonic(), f"Bearer {self._claim['token']}"
@@ -150,6 +158,8 @@ class Worker:
 
     def _reserve(self, stream: dict[str, Any]) -> None:
         path, before = stream["path"], stream.get("attempt", {})
+        if before.get("running") and self._after_outage():
+            before = _excused(before)
         count = before.get("count", 0) + 1
         crashes = before.get("crashes", 0) + before.get("running", False)
         # A job that has seen two crashes may be their cause, so these run one by one.
@@ -178,8 +188,14 @@ class Worker:
             log.exception("%s: attempt %d has failed", job.stream, job.attempt)
             pause = min(100 * 2 ** (job.attempt - 1), 60_000)
             record |= {"retry_in_ms": pause, "error": ascii(error)[:256]}
+        blameless = time.monotonic() >= self._deadline or self._after_outage()
+        if "count" in record and job.cancelled.is_set() and blameless:
+            record = _excused(job.record)
         job.record = record
         self._changed.set()
+
+    def _after_outage(self) -> bool:
+        return time.monotonic() < self._away + 2 * self.lease
 
     def _cancel(self) -> None:
         for job in self._jobs.values():
