@@ -20,6 +20,7 @@ const pollMs = 1000;
 export function connectLoro(doc: LoroDoc, stream: Stream | string, options: LoroOptions = {}): Provider {
   // Loro has one build for each kind of bundler, so the class comes from the application's document.
   const Doc = doc.constructor as new () => LoroDoc;
+  const completed = new WeakSet<Uint8Array>(); // shallow snapshots whose history a mirror has found after them
   let applying = false;
   const local: Local = {
     doc,
@@ -29,7 +30,10 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
       try {
         // An empty document takes over the state of a snapshot, unless that is in a batch.
         const alone = doc.opCount() === 0 ? 1 : 0;
-        for (const batch of [updates.slice(0, alone), updates.slice(alone)]) {
+        const batches = [updates.slice(0, alone), updates.slice(alone)];
+        // That of a shallow snapshot would make it refuse the edits that are concurrent with the history.
+        if (updates[0] && completed.has(updates[0])) batches.reverse();
+        for (const batch of batches) {
           // A batch computes the state once. One by one, concurrent changes of a tree take quadratic time.
           if (batch.length > 1) doc.importBatch(batch);
           else for (const update of batch) doc.import(update);
@@ -45,7 +49,7 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
     export: (ranges) => exportRanges(doc, ranges),
     inspect: (update) => inspect(new Doc(), update),
     unobserved: { uncommitted: () => doc.getPendingTxnLength() > 0, count: () => doc.opCount(), version: () => rangesOf(doc.oplogVersion()) },
-    replica: () => replicaOf(Doc),
+    replica: () => replicaOf(Doc, completed),
     observe(edited, changed) {
       let count = doc.opCount();
       const poll = (): void => {
@@ -105,9 +109,10 @@ function inspect(empty: LoroDoc, update: Uint8Array): Contents {
 }
 
 /** Imports into a detached document only extend its history. But only an attached one takes over a snapshot without decoding all of it. */
-function replicaOf(Doc: new () => LoroDoc): Replica {
+function replicaOf(Doc: new () => LoroDoc, completed: WeakSet<Uint8Array>): Replica {
   let [doc, empty] = [new Doc(), true];
   let waiting: { update: Uint8Array; ranges: Ranges }[] = [];
+  let shallow: Uint8Array | undefined;
   const awaited = new Ranges();
   const encode = (): Uint8Array => {
     doc.attach(); // otherwise each export would compute the latest state, and then undo that
@@ -121,7 +126,7 @@ function replicaOf(Doc: new () => LoroDoc): Replica {
     if (!doc.isShallow()) return status;
     // A shallow document would refuse the history that it lacks. In a detached one, the snapshot waits for that.
     doc.free();
-    doc = new Doc();
+    [doc, shallow] = [new Doc(), update];
     doc.detach();
     return doc.import(update);
   };
@@ -131,6 +136,10 @@ function replicaOf(Doc: new () => LoroDoc): Replica {
       const ranges = imported(pending);
       if (!awaited.covers(ranges)) waiting.push({ update, ranges });
       awaited.addAll(ranges);
+      if (shallow && !waiting.some((each) => each.update === shallow && !rangesOf(doc.oplogVersion()).covers(each.ranges))) {
+        completed.add(shallow);
+        shallow = undefined;
+      }
       return imported(success, pending);
     },
     version: () => rangesOf(doc.oplogVersion()),

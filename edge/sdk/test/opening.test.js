@@ -127,3 +127,16 @@ test("loro: a stranger's shallow snapshot does not make the history count as upl
   await provider.flush();
   assert.deepEqual([traffic.sent > 0, await readAnew(t, loro, stream)], [true, "abcxyz"]);
 });
+
+test("loro: a shallow snapshot that is followed by its history does not make a reader refuse concurrent edits", async (t) => {
+  const { loro } = kinds;
+  const [author, other] = [loro.create(), loro.create()];
+  for (const letter of "abc") loro.type(author, letter);
+  loro.type(other, "?");
+  const stream = await withSnapshot(loro, author, author.export({ mode: "shallow-snapshot", frontiers: author.oplogFrontiers() }));
+  for (const doc of [author, other]) await stream.append(base64(doc.export({ mode: "update" })), { contentType: json });
+  const { doc, provider, errors } = openDocument(t, loro, stream);
+  await provider.loaded;
+  loro.apply(author, loro.encode(other));
+  assert.deepEqual([read(doc), errors], [read(author), []]);
+});
