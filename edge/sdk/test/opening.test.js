@@ -78,6 +78,33 @@ for (const [name, kind] of Object.entries(kinds)) {
   });
 }
 
+test("destroy uploads the last edits before a snapshot, and also if one fails meanwhile", async (t) => {
+  for (const [status, begun] of [[403, false], [403, true], [503, true]]) {
+    const [{ yjs }, stream, requests] = [kinds, bucket.stream(fresh()), []];
+    let leaving = false;
+    // The first snapshot is due from the first edit on. One that has begun fails during `destroy`, and before the last upload.
+    const intercept = async (_, { method, body }) => {
+      if (!body) return undefined;
+      requests.push(method);
+      if (method === "PUT") {
+        if (begun) await until(() => leaving);
+        return new Response("", { status });
+      }
+      if (leaving && begun) await until(() => requests.includes("PUT")).then(() => stream.head()).then(() => stream.head());
+      return undefined;
+    };
+    const { doc, provider } = openDocument(t, yjs, stream, { intercept });
+    await provider.loaded;
+    if (begun) yjs.type(doc, "a");
+    await until(() => requests.includes("PUT") === begun);
+    leaving = true;
+    for (let n = 0; n < 3; n++) yjs.type(doc, "x".repeat(300_000)); // a request for each
+    await provider.destroy();
+    assert.ok((await readAnew(t, yjs, stream)) === read(doc), "an edit is lost");
+    assert.deepEqual(requests.slice(begun ? 2 : 0, begun ? 5 : 3), ["POST", "POST", "POST"]);
+  }
+});
+
 // Returns a stream with this snapshot of the document, and then three keystrokes.
 async function withSnapshot(kind, doc, snapshot) {
   const [stream, updates] = [await create(fresh(), json, `[${base64(kind.encode(doc))}]`), []];

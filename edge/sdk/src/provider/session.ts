@@ -225,7 +225,8 @@ export class Session {
     if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
     this.#enter("online");
     const to = { format: this.#format, identity };
-    this.#snapshots.start({ ...to, mirror, signal, unread: () => this.ledger.outbox.acknowledged.size > 0 });
+    const { outbox } = this.ledger;
+    this.#snapshots.start({ ...to, mirror, signal, unread: () => outbox.acknowledged.size > 0, unsent: () => outbox.unsent.size > outbox.stuck.size });
     await this.#uploader.run(to, signal).catch((error: unknown) => {
       throw isRefusal(error) ? new Reconnect() : error;
     });

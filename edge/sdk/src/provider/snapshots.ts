@@ -35,6 +35,8 @@ export interface Target extends Destination {
   signal: AbortSignal;
   /** Reports whether the stream has updates of this client that the mirror has not read yet. */
   unread(): boolean;
+  /** Reports whether this client has updates to upload. */
+  unsent(): boolean;
 }
 
 /**
@@ -58,7 +60,7 @@ export class Snapshots {
   #leaving = false;
   #repeatedBytes = 0; // of the waiting updates that followed the last snapshot, and would follow the next
   #responsible = false;
-  #busy = false;
+  #phase: "idle" | "publishing" | "failed" = "idle";
   #refusals = 0;
   #notBefore = 0;
 
@@ -71,7 +73,7 @@ export class Snapshots {
   ) {}
 
   get busy(): boolean {
-    return this.#busy;
+    return this.#phase === "publishing";
   }
 
   /** Notes an update for which no other client will publish a snapshot. */
@@ -117,7 +119,8 @@ export class Snapshots {
   /** Publishes in the background for as long as a snapshot is due. */
   consider(occasion: Occasion): void {
     const target = this.#target;
-    if (!target || target.signal.aborted || this.#busy || !this.#possible(target.mirror)) return;
+    if (!target || target.signal.aborted || this.#phase !== "idle" || !this.#possible(target.mirror)) return;
+    if (this.#leaving && target.unsent()) return; // they need the little time that is left
     const { mirror, signal } = target;
     const [due, bySize] = [this.#due(mirror), this.options.snapshotEvery === undefined && mirror.snapshot.size > 0];
     if (this.#leaving) occasion = "idle";
@@ -133,18 +136,18 @@ export class Snapshots {
       return;
     }
     if (!due && !measure) return;
-    this.#busy = true;
+    this.#phase = "publishing";
     void this.#publish(target, measure).catch(async (error: unknown) => {
       if (hasStatus(error, 409)) return; // another client was first
       this.#responsible = true;
       if (signal.aborted) return;
-      this.faults.failures++;
+      this.#phase = "failed";
       this.faults.changed.notify();
       if (!isRefusal(error)) return sleep(this.stream.backoff.maxDelay, signal);
       this.#notBefore = now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
       if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
     }).finally(() => {
-      this.#busy = false;
+      this.#phase = "idle";
       this.consider("own");
       this.faults.changed.notify();
     });
