@@ -1,11 +1,12 @@
 // The Yjs provider. Each entry point passes its own copy of Yjs, because one copy cannot work on the documents of another.
 import type * as Y from "yjs";
-import type { Local, Replica } from "./provider/crdt.js";
+import type { Local } from "./provider/crdt.js";
 import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
-import { contentsOf, exportRanges, exportReceived, versionOf, type Yjs } from "./yjsranges.js";
+import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
+import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
 
 export interface YjsOptions extends ProviderOptions {
@@ -35,7 +36,7 @@ export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: Yj
     },
     version: () => versionOf(Y, doc),
     export: (ranges) => exportRanges(Y, doc, ranges),
-    inspect: (update) => ({ ranges: contentsOf(Y, update) }),
+    inspect: (update) => ({ ranges: rangesOf(Y, Y.decodeUpdate(update)) }),
     flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
     replica: () => replicaOf(Y, doc),
     observe(edited, changed) {
@@ -73,26 +74,4 @@ export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: Yj
     },
   };
   return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.awareness && new YjsRoster(options.awareness, origin));
-}
-
-function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
-  let [doc, empty] = [new Y.Doc({ gc, gcFilter }), true];
-  return {
-    apply(update) {
-      if (empty) { // the update is usually a whole document, which is too large to decode twice
-        const loaded = new Y.Doc({ gc, gcFilter });
-        Y.applyUpdate(loaded, update);
-        [doc, empty] = [loaded, false];
-        return doc.store.pendingStructs || doc.store.pendingDs ? contentsOf(Y, update) : versionOf(Y, doc);
-      }
-      const ranges = contentsOf(Y, update); // Yjs would apply the beginning of a damaged update
-      Y.applyUpdate(doc, update);
-      return ranges;
-    },
-    batch(applyAll) { Y.transact(doc, applyAll, undefined, false); },
-    version: () => versionOf(Y, doc),
-    export: (ranges) => [exportReceived(Y, doc, ranges)],
-    encode: () => Y.encodeStateAsUpdate(doc),
-    waiting: () => [], // an encoded state includes them
-  };
 }

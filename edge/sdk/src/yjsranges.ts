@@ -5,10 +5,15 @@ import { hull, Ranges } from "./provider/ranges.js";
 /** A copy of the library, as far as yjsimports.ts lists it. */
 export type Yjs = typeof import("./yjsimports.js");
 
+export type Update = ReturnType<typeof Y.decodeUpdate>;
+
 type DeleteSet = ReturnType<typeof Y.createDeleteSetFromStructStore>;
 
 function addDeletions(ranges: Ranges, { clients }: DeleteSet): Ranges {
-  for (const [client, items] of clients) for (const { clock, len } of items) ranges.add(`-${String(client)}`, clock, clock + len);
+  for (const [client, items] of clients) {
+    const author = `-${String(client)}`;
+    for (const { clock, len } of items) ranges.add(author, clock, clock + len);
+  }
   return ranges;
 }
 
@@ -18,11 +23,18 @@ export function versionOf(Y: Yjs, { store }: Y.Doc): Ranges {
   return addDeletions(ranges, Y.createDeleteSetFromStructStore(store));
 }
 
-export function contentsOf(Y: Yjs, update: Uint8Array): Ranges {
-  const { structs, ds } = Y.decodeUpdate(update);
+export function rangesOf(Y: Yjs, { structs, ds }: Update): Ranges {
   const ranges = new Ranges();
-  for (const struct of structs) if (struct instanceof Y.Item || struct instanceof Y.GC) ranges.add(String(struct.id.client), struct.id.clock, struct.id.clock + struct.length);
-  return addDeletions(ranges, ds);
+  let [client, start, end] = [0, 0, 0];
+  for (const struct of structs) {
+    if (!(struct instanceof Y.Item || struct instanceof Y.GC)) continue;
+    if (struct.id.client !== client || struct.id.clock !== end) {
+      ranges.add(String(client), start, end);
+      ({ client, clock: start } = struct.id);
+    }
+    end = struct.id.clock + struct.length;
+  }
+  return addDeletions(ranges.add(String(client), start, end), ds);
 }
 
 /** Writes an update in Yjs's version 1 encoding. Yjs itself exports only up to the end, and always with all deletions. */

@@ -21,7 +21,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     kind.type(writer.doc, noise(400_000));
     await until(async () => (await writer.provider.flush(), (await stream.head()).snapshotOffset));
     const before = writer.traffic.sent;
-    for (let n = 0; n < { yjs: 620, loro: 350 }[name]; n++) { // less than 50 KiB of updates
+    for (let n = 0; n < { yjs: 310, loro: 175 }[name]; n++) { // less than 25 KiB of updates
       kind.type(writer.doc, "x");
       if (n % 50 === 0) await writer.provider.flush();
     }

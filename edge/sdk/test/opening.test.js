@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { LoroDoc } from "loro-crdt";
+import * as Y from "yjs";
 import { base64, kinds, openDocument, read, readAnew } from "./documents.js";
 import { bucket, create, fresh, json, until } from "./setup.js";
 
@@ -29,7 +30,7 @@ for (const [name, kind] of Object.entries(kinds)) {
     const encoded = kind.encode(doc).length;
     await until(async () => {
       const { snapshot, updates } = await sizes(stream);
-      return updates <= 64 << 10 && snapshot + updates <= Math.max(1.5 * encoded, encoded + (16 << 10));
+      return updates <= 32 << 10 && snapshot + updates <= Math.max(1.5 * encoded, encoded + (16 << 10));
     });
   }
 
@@ -106,9 +107,9 @@ test("destroy uploads the last edits before a snapshot, and also if one fails me
 });
 
 // Returns a stream with this snapshot of the document, and then three keystrokes.
-async function withSnapshot(kind, doc, snapshot) {
+async function withSnapshot(kind, doc, snapshot, contentType) {
   const [stream, updates] = [await create(fresh(), json, `[${base64(kind.encode(doc))}]`), []];
-  await stream.publishSnapshot((await stream.head()).offset, snapshot);
+  await stream.publishSnapshot((await stream.head()).offset, snapshot, { contentType });
   kind.record(doc, (update) => updates.push(base64(update)));
   for (const letter of "xyz") kind.type(doc, letter);
   await until(() => updates.length === 3);
@@ -127,6 +128,63 @@ test("yjs: opening does not encode the document again, and an observer's edit me
   await provider.flush();
   const encoded = emit.mock.calls.filter(({ arguments: [event] }) => event === "update").map(({ arguments: [, [update]] }) => update.length < 100);
   assert.deepEqual([encoded, await readAnew(t, yjs, stream)], [[true], `${read(author)}!`]);
+});
+
+const mirrorType = "application/octet-stream; mirror=1";
+
+test("yjs: a reader loads the snapshot once, and the mirror only when it publishes", async (t) => {
+  const { yjs } = kinds;
+  const author = yjs.create();
+  yjs.type(author, "abc");
+  author.getText("t").delete(0, 1);
+  const stream = await withSnapshot(yjs, author, yjs.encode(author), mirrorType);
+  const gcFilter = t.mock.fn(() => true); // each document that loads the deletion asks once
+  const { doc, provider } = openDocument(t, yjs, stream, { doc: new Y.Doc({ gcFilter }), snapshotEvery: 1 });
+  await provider.flush();
+  assert.equal(gcFilter.mock.callCount(), 1);
+  yjs.type(doc, "!");
+  await until(async () => (await sizes(stream)).updates === 0 && (await readAnew(t, yjs, stream)) === "bcxyz!");
+  assert.equal(gcFilter.mock.callCount(), 2);
+});
+
+test("yjs: a reader's mirror defers a limited number of bytes", async (t) => {
+  const { yjs } = kinds;
+  const [author, gcFilter] = [yjs.create(), t.mock.fn(() => true)];
+  yjs.type(author, "abc");
+  author.getText("t").delete(0, 1);
+  const stream = await withSnapshot(yjs, author, yjs.encode(author), mirrorType);
+  const { doc, provider } = openDocument(t, yjs, stream, { doc: new Y.Doc({ gcFilter }) });
+  await provider.loaded;
+  const updates = [];
+  yjs.record(author, (update) => updates.push(base64(update)));
+  for (let n = 0; n < 5; n++) yjs.type(author, "x".repeat(450_000));
+  for (const update of updates) await stream.append(update, { contentType: json });
+  await until(() => read(doc) === read(author));
+  assert.equal(gcFilter.mock.callCount(), 2);
+});
+
+test("yjs: the document gets no part of an update or a snapshot that decodes, but cannot be applied", async (t) => {
+  const { yjs } = kinds;
+  // Client 7 inserts "?", and then "!" after, before or into its own operation 9.
+  for (const [place, ...second] of [["message", 0x84, 7, 9], ["message", 0x44, 7, 9], ["message", 4, 0, 7, 9], ["snapshot", 0x84, 7, 9]]) {
+    const damaged = Uint8Array.of(1, 2, 7, 0, 4, 1, 1, 0x74, 1, 0x3f, ...second, 1, 0x21, 0);
+    assert.equal(Y.decodeUpdate(damaged).structs.length, 2);
+    const author = yjs.create();
+    yjs.type(author, "abc");
+    const stream = await withSnapshot(yjs, author, place === "snapshot" ? damaged : yjs.encode(author), mirrorType);
+    if (place === "message") await stream.append(base64(damaged), { contentType: json });
+    const { doc, provider, errors } = openDocument(t, yjs, stream);
+    await provider.loaded;
+    assert.deepEqual([read(doc), errors.map(({ message }) => message.startsWith("skipped"))], ["abcxyz", [true]]);
+  }
+});
+
+test("yjs: a reader does not upload the deletion of a value that lost a conflict", async (t) => {
+  const { yjs } = kinds;
+  const updates = [yjs.create(), yjs.create()].map((doc) => (doc.getMap("m").set("key", doc.clientID), base64(yjs.encode(doc))));
+  const { provider, traffic } = openDocument(t, yjs, await create(fresh(), json, `[${updates.join()}]`));
+  await provider.flush();
+  assert.equal(traffic.sent, 0);
 });
 
 test("loro: the document and its mirror take over a snapshot's state, instead of computing it", async (t) => {

@@ -41,10 +41,11 @@ export interface Local {
 
 /** A document of the provider's own. */
 export interface Replica {
-  /** Returns at least those operations of the update that are new. Throws if the bytes are no update. */
-  apply(update: Uint8Array): Ranges;
-  /** Calls a function that applies many updates, for a library that is faster if it knows where they end. */
-  batch?(applyAll: () => void): void;
+  /**
+   * Returns at least those operations of the update that are new. Throws if the bytes are no update.
+   * A `deferrable` one may be only checked for now, and applied when another method needs it.
+   */
+  apply(update: Uint8Array, deferrable: boolean): Ranges;
   version(): Ranges;
   /** Returns an update with at least those of the operations that it has. Further ones follow only for operations that wait for others. */
   export(ranges: Ranges): Uint8Array[];

@@ -8,7 +8,7 @@ import { withQuery } from "../urls.js";
 import { type Faults, refusal } from "./faults.js";
 import type { Format } from "./format.js";
 import type { Ledger } from "./ledger.js";
-import { distance, Mirror } from "./mirror.js";
+import { distance, Mirror, mirrorType } from "./mirror.js";
 
 export const replaced = (): Error => refusal(410, "stream-replaced", "the document was deleted, and another stream has its name");
 
@@ -44,7 +44,7 @@ export async function download(stream: Stream, format: Format, ledger: Ledger, f
   let mirror = new Mirror(ledger.local.replica(), offset, createdAt);
   if (start.truncated) mirror.snapshot.truncatedAt = start.retainedOffset;
   try {
-    if (snapshot) mirror.apply(snapshot.data);
+    if (snapshot) mirror.apply(snapshot.data, snapshot.contentType === mirrorType); // a stranger's must load before the document gets it
   } catch (cause) {
     // The history makes up for it, or else the copies of clients. Without either, this may be a document of another kind.
     const history = await readAll(stream, offset, signal).catch((error: unknown) => (hasStatus(error, 410) ? undefined : Promise.reject(error as Error)));

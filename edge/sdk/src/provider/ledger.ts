@@ -115,7 +115,6 @@ export class Ledger {
 
   /** Replaces the mirror with a downloaded one, which has these updates. */
   reset(mirror: Mirror, updates: readonly Uint8Array[]): void {
-    mirror.refresh();
     this.onReceive(mirror.received);
     this.#replace(mirror, updates);
   }
@@ -126,7 +125,7 @@ export class Ledger {
     this.mirror = mirror;
     this.outbox.resetRanges();
     this.apply(updates);
-    this.confirm();
+    this.confirmDerived();
     this.audit();
   }
 
@@ -135,7 +134,6 @@ export class Ledger {
     const mirror = new Mirror(this.local.replica(), offset, createdAt);
     for (const update of updates) mirror.apply(update);
     mirror.snapshot = snapshot;
-    mirror.refresh();
     this.#replace(mirror, updates);
   }
 
@@ -163,6 +161,12 @@ export class Ledger {
     if (!this.mirror) return;
     this.#arrivals(this.mirror);
     this.outbox.confirm(this.mirror.received);
+  }
+
+  /** Is `confirm`, also for operations that the mirror derives. Finding those takes its whole document. */
+  confirmDerived(): void {
+    if (this.outbox.size > 0) this.mirror?.refresh();
+    this.confirm();
   }
 
   /** Replaces an entry with what the stream lacks of it, in updates of at most `limit` bytes where that is possible and better. */

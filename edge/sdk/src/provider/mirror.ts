@@ -30,6 +30,9 @@ export interface SnapshotAge {
   gap?: true;
 }
 
+/** Marks a snapshot as made from a mirror, and so as complete. */
+export const mirrorType = "application/octet-stream; mirror=1";
+
 /** The message that `ursula stream copy` appends in place of updates that its source has trimmed. The source's snapshot follows. */
 export const filler = 0;
 
@@ -82,9 +85,9 @@ export class Mirror implements Position {
   }
 
   /** Returns the update's operations. Throws if the bytes are no update. */
-  apply(update: Uint8Array): Ranges {
+  apply(update: Uint8Array, deferrable = false): Ranges {
     this.#refreshed = false;
-    const ranges = this.replica.apply(update);
+    const ranges = this.replica.apply(update, deferrable);
     this.received.addAll(ranges);
     return ranges;
   }
@@ -98,21 +101,13 @@ export class Mirror implements Position {
   /** Applies messages of the stream, and returns their updates. Every client skips the same ones that are no updates. */
   applyMessages(messages: readonly unknown[], report: (error: unknown) => void): Uint8Array[] {
     const [updates, causes]: [Uint8Array[], unknown[]] = [[], []];
-    const applyAll = (): void => {
-      for (const message of messages) {
-        try {
-          if (message === filler) this.snapshot.gap = true;
-          else updates.push(this.#applyMessage(message));
-        } catch (cause) {
-          causes.push(cause);
-        }
+    for (const message of messages) {
+      try {
+        if (message === filler) this.snapshot.gap = true;
+        else updates.push(this.#applyMessage(message));
+      } catch (cause) {
+        causes.push(cause);
       }
-    };
-    try {
-      if (this.replica.batch) this.replica.batch(applyAll);
-      else applyAll();
-    } catch (cause) {
-      causes.push(cause); // a damaged update can also fail the end of its batch
     }
     this.snapshot.updates += messages.length;
     if (causes.length > 0) report(new TypeError(`skipped ${String(causes.length)} message(s) of the stream that are no updates`, { cause: causes[0] }));
@@ -122,7 +117,7 @@ export class Mirror implements Position {
   #applyMessage(message: unknown): Uint8Array {
     if (typeof message !== "string" && !(message instanceof Uint8Array)) throw new TypeError("it is neither a string nor a frame");
     const update = typeof message === "string" ? fromBase64(message) : message;
-    this.unmeasured += this.apply(update).size;
+    this.unmeasured += this.apply(update, true).size;
     return update;
   }
 

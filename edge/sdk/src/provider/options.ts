@@ -40,7 +40,7 @@ export interface ProviderOptions {
   create?: boolean;
   /**
    * The number of updates after which a client that writes publishes a snapshot; `Infinity` is never. By default it does when new
-   * clients would download too much besides the document: between 12 and 64 KiB, or a sixteenth of a large one. The first snapshot is published at once.
+   * clients would download too much besides the document: between 12 and 32 KiB, or a sixteenth of a large one. The first snapshot is published at once.
    * In a document of the official `YjsProvider`, a client that only reads publishes them too.
    */
   snapshotEvery?: number;

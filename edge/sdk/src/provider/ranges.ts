@@ -35,8 +35,13 @@ export class Ranges {
 
   add(author: string, start: number, end: number): this {
     if (start >= end) return this;
-    const ranges = this.#byAuthor.get(author) ?? [];
-    this.#byAuthor.set(author, ranges);
+    let ranges = this.#byAuthor.get(author);
+    if (!ranges) this.#byAuthor.set(author, (ranges = []));
+    if ((ranges[ranges.length - 1]?.[1] ?? -1) < start) { // a document's thousands of deletions come in order
+      this.#added?.add(author, start, end);
+      ranges.push([start, end]);
+      return this;
+    }
     const first = search(ranges, start);
     const found = ranges[first];
     if (found && found[0] <= start && end <= found[1]) return this;

@@ -218,8 +218,7 @@ export class Session {
     // The storage must know the identity before the stream has any of its edits. It may also have those of a closed tab.
     if (!signal.aborted) await this.copy?.sync();
     signal.throwIfAborted();
-    mirror.refresh();
-    this.ledger.confirm();
+    this.ledger.confirmDerived();
     [this.loaded, this.gone] = [true, undefined];
     this.faults.set("read", undefined);
     if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);

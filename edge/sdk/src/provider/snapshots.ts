@@ -5,14 +5,14 @@ import { extensionUrl } from "../urls.js";
 import { sleep } from "../wait.js";
 import { type Faults, isRefusal } from "./faults.js";
 import type { Destination } from "./format.js";
-import { distance, type Mirror } from "./mirror.js";
+import { distance, type Mirror, mirrorType } from "./mirror.js";
 import type { ProviderOptions } from "./options.js";
 
 /** What a new client may always download in excess of the document. */
 const minBytes = 12 << 10;
 
-/** A new client applies this many bytes of keystrokes in a few tens of milliseconds. */
-const quickBytes = 64 << 10;
+/** A new client applies this many bytes of keystrokes in about ten milliseconds. */
+const quickBytes = 32 << 10;
 
 /**
  * Returns the excess at which a snapshot of this size is replaced. A quarter bounds a new client's download, `quickBytes` its time,
@@ -25,9 +25,6 @@ const pauseMs = (size: number): number => (1000 + size / 256) * (1 + Math.random
 
 /** The pause after a refused snapshot. It doubles with each refusal in a row, up to an hour. */
 const refusedPauseMs = 10_000;
-
-/** Marks a snapshot as made from a mirror, and so as complete. */
-const contentType = "application/octet-stream; mirror=1";
 
 /** Where a session publishes, until the signal aborts. */
 export interface Target extends Destination {
@@ -96,7 +93,7 @@ export class Snapshots {
     const response = await this.stream.client.connection.once(url, { method: "HEAD", signal, cache: "no-store" }).catch((error: unknown) => {
       if (!hasStatus(error, 404, 410)) throw error; // else it has been replaced already
     });
-    if (mirror.snapshot.gap || response?.headers.get("Content-Type") !== contentType || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
+    if (mirror.snapshot.gap || response?.headers.get("Content-Type") !== mirrorType || response.headers.get("Stream-Snapshot-Digest") !== digest) mirror.stale = true;
     else if (digest !== mirror.snapshot.digest) {
       mirror.snapshot = { digest, size: Number(response.headers.get("Content-Length")) || minBytes, updates: 0, bytes: distance(snapshotOffset, mirror.offset) };
       [mirror.shrunk, mirror.unmeasured] = [0, Infinity];
@@ -183,7 +180,7 @@ export class Snapshots {
     // The state lacks these updates, so they must follow it in the stream.
     if (waiting.length > 0) await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the deleted updates download this snapshot, and upload what it lacks.
-    const digest = await this.stream.publishSnapshot(offset, state, { contentType: before.truncatedAt === undefined ? contentType : undefined, signal });
+    const digest = await this.stream.publishSnapshot(offset, state, { contentType: before.truncatedAt === undefined ? mirrorType : undefined, signal });
     const { updates } = mirror.snapshot.digest === before.digest ? mirror.snapshot : before;
     mirror.snapshot = { ...mirror.snapshot, digest, size: state.length, updates: updates - before.updates, bytes: distance(offset, mirror.offset), truncatedAt: undefined };
     [mirror.shrunk, this.#repeatedBytes] = [0, waiting.length > 0 ? repeated.length : 0];

@@ -1,0 +1,68 @@
+// The mirror's document for Yjs. Most clients only read, and of the mirror they need no more than the operations that it has.
+import type * as Y from "yjs";
+import type { Replica } from "./provider/crdt.js";
+import { exportReceived, rangesOf, type Update, versionOf, type Yjs } from "./yjsranges.js";
+
+/** The most memory that deferred updates take, besides the first. */
+const deferredBytes = 2 << 20;
+
+/** About the memory of an empty `Uint8Array`. */
+const arrayBytes = 200;
+
+/** Returns a replica that applies sound updates only when its content is needed, and then in one transaction. */
+export function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
+  const doc = new Y.Doc({ gc, gcFilter });
+  const deferred: Uint8Array[] = [];
+  let size = 0;
+  let wary = false; // an unsound update may wait in the document, and fail the one that releases it
+  const current = (): Y.Doc => {
+    size = 0;
+    if (deferred.length === 0) return doc;
+    ignoreFailure(() => {
+      Y.transact(doc, () => { for (const update of deferred.splice(0)) ignoreFailure(() => { Y.applyUpdate(doc, update); }); }, undefined, false);
+    });
+    return doc;
+  };
+  return {
+    apply(update, deferrable) {
+      const decoded = Y.decodeUpdate(update); // Yjs would apply the beginning of a damaged update
+      wary ||= !isSound(Y, decoded);
+      if (wary || !deferrable) Y.applyUpdate(current(), update);
+      else if (deferred.push(update) > 1 && (size += update.length + arrayBytes) > deferredBytes) current();
+      return rangesOf(Y, decoded);
+    },
+    version: () => versionOf(Y, current()),
+    export: (ranges) => [exportReceived(Y, current(), ranges)],
+    encode: () => Y.encodeStateAsUpdate(current()),
+    waiting: () => [], // an encoded state includes them
+  };
+}
+
+/** The application's document has had the same updates, and the ledger has reported its failure. */
+function ignoreFailure(apply: () => void): void {
+  try {
+    apply();
+  } catch {
+    // The other updates must still be applied.
+  }
+}
+
+/**
+ * Reports whether an update has the form that Yjs takes for granted: one run of structs for each client, nothing empty, and no
+ * reference to a later operation of the same client. Yjs waits for those of other clients, but throws at these.
+ */
+function isSound(Y: Yjs, { structs, ds }: Update): boolean {
+  const clients = new Set<number>();
+  let [client, clock] = [-1, 0];
+  const isLater = (to: unknown): boolean => to instanceof Y.ID && to.client === client && to.clock >= clock;
+  for (const struct of structs) {
+    if (struct.id.client !== client || struct.id.clock !== clock) {
+      if (clients.has(struct.id.client)) return false;
+      ({ client, clock } = struct.id);
+      clients.add(client);
+    }
+    if (struct.length === 0 || (struct instanceof Y.Item && (isLater(struct.origin) || isLater(struct.rightOrigin) || isLater(struct.parent)))) return false;
+    clock += struct.length;
+  }
+  return [...ds.clients.values()].every((items) => items.every(({ len }) => len > 0));
+}
