@@ -3,6 +3,7 @@
 Leases outlast the tests, so that a slow machine causes no retries.
 """
 
+import asyncio
 import faulthandler
 import json
 import logging
@@ -12,6 +13,7 @@ import threading
 import time
 import unittest
 import uuid
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
@@ -43,10 +45,13 @@ class Link(httpx.BaseTransport):
     def __init__(self) -> None:
         self.acks: queue.Queue[httpx.Request] = queue.Queue()
         self.faults: list[str] = []
+        self.read_faults: list[str] = []
         self.down, self.refused = False, threading.Event()
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
-        fault = self.faults.pop() if self.faults else None
+        faults = self.read_faults if request.method == "GET" else []
+        faults = faults or self.faults
+        fault = faults.pop() if faults else None
         if self.down or fault == "refuse":
             self.refused.set()
             raise httpx.ConnectError("refused")
@@ -139,6 +144,49 @@ class Cases(unittest.TestCase):
         failed = [a for ack in acks for a in ack["attempts"] if "error" in a]
         self.assertEqual([a["retry_in_ms"] for a in failed], [100, 200])
         self.assertEqual(failed[1]["error"], "ValueError('why')")
+
+    def test_a_failed_read_is_no_attempt(self) -> None:
+        self.add("a", 1)
+        self.link.read_faults += ["refuse", "503"]
+        self.start()
+        call = self.expect(1)
+        self.link.read_faults += ["503"]
+        call.result.set_exception(httpx.ReadError("of the handler"))
+        self.expect(1, 2)
+        acks = [json.loads(request.content) for request in list(self.link.acks.queue)]
+        failed = [a for ack in acks for a in ack["attempts"] if "error" in a]
+        self.assertEqual([a["retry_in_ms"] for a in failed], [100, 200, 100, 400])
+
+    def test_a_coroutine_runs_to_its_end(self) -> None:
+        async def handle(message: Any, job: Job) -> None:
+            await asyncio.sleep(0)
+            self.handle(message, job)
+
+        self.start()[0].handler = handle
+        self.add("a", 1, 2)
+        self.expect(1).result.set_exception(ValueError("why"))
+        self.expect(1, 2).finish()
+        self.expect(2)
+
+    def test_unfinished_results_are_neither_acknowledged_nor_attempts(self) -> None:
+        def generator() -> Iterator[None]:
+            yield
+
+        async def asynchronous() -> AsyncIterator[None]:
+            yield
+
+        loop = asyncio.new_event_loop()
+        self.addCleanup(loop.close)
+        results = [generator(), asynchronous(), loop.create_future()]
+
+        def handle(message: Any, job: Job) -> object:
+            if not results:
+                self.handle(message, job)
+            return results.pop() if results else None
+
+        self.start()[0].handler = handle
+        self.add("a", 1, 2, 3, 4)
+        self.expect(1)
 
     def test_a_stop_acknowledges_what_finishes_and_starts_nothing(self) -> None:
         self.add("a", 1, 2)

@@ -1,11 +1,12 @@
 """Handles each message of some JSON streams: at least once, and in their order."""
 
+import asyncio
 import logging
 import math
 import socket
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
@@ -27,7 +28,7 @@ class Job:
 
 
 def _excused(attempt: dict[str, Any]) -> dict[str, Any]:
-    """Take back an attempt that a stop or an outage of the server has ended."""
+    """Take back an attempt whose end is not the job's fault."""
     return attempt | {"count": max(attempt.get("count", 0) - 1, 0), "running": False}
 
 
@@ -48,6 +49,7 @@ class Worker:
         self._changed = threading.Event()
         self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
         self._claimed, self._away = 0.0, -math.inf
+        self._misses = 0  # failures in a row, of any streams, that were no attempts
 
     def stop(self, grace: float = 20) -> None:
         """Start no more jobs, and cancel the running ones after grace seconds."""
@@ -173,20 +175,31 @@ class Worker:
         self._jobs[path] = Job(path, count, record)
 
     def _handle(self, job: Job) -> None:
-        record = job.record | {"running": False}
+        record = _excused(job.record)  # until the handler is called
         try:
             url = f"{self.root}/{quote(job.stream)}"
             query = {"offset": record["offset"], "max_bytes": 1}  # one whole message
             response = self.client.get(url, params=query, timeout=45)
             for message in response.raise_for_status().json():
-                if not job.cancelled.is_set():
-                    self.handler(message, job)
+                if job.cancelled.is_set():
+                    break
+                record = job.record | {"running": False}
+                result = self.handler(message, job)
+                if isinstance(result, Coroutine):
+                    result = asyncio.run(result)
+                if isinstance(result, Awaitable | Generator | AsyncGenerator):
+                    record = _excused(job.record)
+                    raise TypeError(f"the handler returned {result!r} unfinished")
             if not job.cancelled.is_set():
                 offset = response.headers["Stream-Next-Offset"]
-                record = {"stream": job.stream, "offset": offset}
+                record, self._misses = {"stream": job.stream, "offset": offset}, 0
         except BaseException as error:
-            log.exception("%s: attempt %d has failed", job.stream, job.attempt)
-            pause = min(100 * 2 ** (job.attempt - 1), 60_000)
+            if record["count"] == job.attempt:
+                log.exception("%s: attempt %d has failed", job.stream, job.attempt)
+                pause = min(100 * 2 ** (job.attempt - 1), 60_000)
+            else:
+                log.exception("%s: the job could not be run", job.stream)
+                pause, self._misses = 100 * 2 ** min(self._misses, 6), self._misses + 1
             record |= {"retry_in_ms": pause, "error": ascii(error)[:256]}
         blameless = time.monotonic() >= self._deadline or self._after_outage()
         if "count" in record and job.cancelled.is_set() and blameless:
