@@ -4,6 +4,8 @@ import { follow, isFinish } from "../../docs/examples/agent/follow.js";
 import { generate } from "../../docs/examples/agent/model.js";
 import { start, stop, work } from "../../docs/examples/agent/runs.js";
 import { Bucket } from "../../docs/examples/node_modules/@ursula/sdk/dist/index.js"; // the example's copy, whose errors it recognizes
+import { jsonSchema, stepCountIs } from "../../docs/examples/node_modules/ai/dist/index.mjs";
+import { MockLanguageModelV3 } from "../../docs/examples/node_modules/ai/dist/test/index.mjs";
 
 const server = process.env.URSULA_TEST_URL;
 const request = { id: "r", prompt: "question" };
@@ -65,8 +67,8 @@ class Scene {
   }
 
   /** Returns a function that waits for the next word, event or finish that a reader sees. */
-  reader() {
-    const items = follow(this.bucket, "r");
+  reader(bucket = this.bucket) {
+    const items = follow(bucket, "r");
     return async () => {
       for (;;) {
         const { done, value } = await items.next();
@@ -263,4 +265,39 @@ scene("an error of the AI SDK's model causes a retry", async (s) => {
   await start(s.bucket, { id: "r", prompt: "weather" });
   s.worker({ model: generate });
   expect(await s.settled()).toEqual(["0 answers/r/0", "0 answers/r/1"]);
+});
+
+scene("an error of a tool causes no retry", async (s) => {
+  const end = (unified) => ({ type: "finish", finishReason: { unified }, usage: { inputTokens: {}, outputTokens: {} } });
+  const calls = ["mail", "lookup", "unknown"].map((toolName) => ({ type: "tool-call", toolCallId: toolName, toolName, input: "{}" }));
+  const model = new MockLanguageModelV3({ doStream: async ({ prompt }) => ({ stream: ReadableStream.from(prompt.length === 1 ? [...calls, end("tool-calls")] : [end("stop")]) }) });
+  const [inputSchema, mail] = [jsonSchema({ type: "object" }), vi.fn(async () => "sent")];
+  const tools = { mail: { inputSchema, execute: mail }, lookup: { inputSchema, execute: () => Promise.reject(new Error("no such file")) } };
+  await start(s.bucket, request);
+  s.worker({ model: (prompt, signal) => generate(prompt, signal, { model, tools, stopWhen: stepCountIs(2) }) });
+  expect([await s.settled(), mail.mock.calls.length, model.doStreamCalls.length]).toEqual([["0 answers/r/0"], 1, 2]);
+  await sees(s.reader(), "answers/r/0", "finished");
+});
+
+for (const [event, act, seen] of [["retry", (s) => start(s.bucket, { ...request, turn: 1 }), "answers/r/1"], ["stop", (s) => stop(s.bucket, "r"), "stopped"]]) {
+  scene(`a reader leaves a slow download at a ${event}`, async (s) => {
+    await s.begin();
+    const downloads = channel();
+    const slow = async (url, init) => {
+      if (String(url).includes("/answers/r/0")) {
+        downloads.put(url);
+        await aborted(init.signal);
+      }
+      return fetch(url, init);
+    };
+    const next = s.reader(new Bucket(server, { bucket: s.name, fetch: slow, timeoutMs: 600_000 }));
+    await sees(next, "answers/r/0");
+    await Promise.all([sees(next, seen), downloads.take().then(() => act(s))]);
+  });
+}
+
+scene("a reader that comes after a stop gets the answer so far", async (s) => {
+  await s.begin();
+  await stop(s.bucket, "r");
+  await sees(s.reader(), "answers/r/0", "one", "stopped");
 });

@@ -3,11 +3,19 @@
 /** Reports whether a chunk is the last of a complete answer. */
 export const isFinish = (chunk) => chunk.last && chunk.type !== "error";
 
-/** Yields the run's current event, the chunks of its answer, and so on for later ones. It ends when the run is stopped. */
+/** Yields the run's current event and the chunks of its answer. At a later event it drops the rest and starts anew, and at a stop it ends. */
 export async function* follow(bucket, id) {
-  for await (const { messages: events } of bucket.stream(`runs/${id}`).open()) {
-    const current = events.at(-1);
-    if (current) yield current;
-    if (current?.answer) for await (const { messages } of bucket.stream(current.answer).open()) yield* messages;
+  const reading = new AbortController();
+  const run = bucket.stream(`runs/${id}`).open({ signal: reading.signal });
+  try {
+    for (let next = run.next(), batch; (batch = (await next).value); ) {
+      const obsolete = new AbortController();
+      (next = run.next()).then(({ done }) => done || obsolete.abort(), () => obsolete.abort());
+      const current = batch.messages.at(-1);
+      if (current) yield current;
+      if (current?.answer) for await (const { messages } of bucket.stream(current.answer).open({ signal: obsolete.signal })) yield* messages;
+    }
+  } finally {
+    reading.abort();
   }
 }

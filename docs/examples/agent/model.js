@@ -28,6 +28,17 @@ const model = new MockLanguageModelV3({
   doStream: async ({ prompt, abortSignal }) => ({ stream: ReadableStream.from(speak(prompt[0].content[0].text, abortSignal)) }),
 });
 
-/** The AI SDK turns an error into a chunk and ends the answer as usual. Only a stream that fails is retried, and the worker logs why. */
-export const generate = (prompt, abortSignal) =>
-  streamText({ model, prompt, abortSignal, onError() {} }).toUIMessageStream({ onError(error) { throw error; } });
+/**
+ * The AI SDK turns the model's error into a chunk and ends the answer as usual, but only a stream that fails is retried.
+ * A tool's error has another type of chunk, and the model goes on. `settings` are those of `streamText`, such as `tools`.
+ */
+export function generate(prompt, abortSignal, settings) {
+  let cause; // for the worker's log, since the chunk hides it
+  const chunks = streamText({ model, prompt, ...settings, abortSignal, onError({ error }) { cause = error; } }).toUIMessageStream();
+  return chunks.pipeThrough(new TransformStream({
+    transform(chunk, output) {
+      if (chunk.type === "error") throw cause ?? new Error(chunk.errorText);
+      output.enqueue(chunk);
+    },
+  }));
+}
