@@ -130,6 +130,17 @@ class Cases(unittest.TestCase):
         long.finish()
         self.expect("next")
 
+    def test_one_list_serves_many_jobs(self) -> None:
+        for n in range(12):
+            self.add(str(n), n)
+        with mock.patch("worker.time") as clock:
+            clock.monotonic.return_value = time.monotonic()
+            self.start(lanes=1)
+            for _ in range(10):
+                self.calls.get().finish()
+            acks = [json.loads(r.content) for r in list(self.link.acks.queue)]
+        self.assertLess(sum(ack["list"] for ack in acks), 5)
+
     def test_a_failure_pauses_only_its_stream(self) -> None:
         self.add("a", "bad", "next")
         self.start()

@@ -50,6 +50,8 @@ class Worker:
         self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
         self._claimed, self._away = 0.0, -math.inf
         self._misses = 0  # failures in a row, of any streams, that were no attempts
+        self._next_list = 0.0
+        self._listed: list[dict[str, Any]] = []  # the streams that wait for a lane
 
     def stop(self, grace: float = 20) -> None:
         """Start no more jobs, and cancel the running ones after grace seconds."""
@@ -111,7 +113,7 @@ class Worker:
         if response.status_code == 409:  # there is no work, or another worker has it
             return False
         self._claim = response.raise_for_status().json()
-        self._claimed = time.monotonic()
+        self._claimed, self._listed = time.monotonic(), []
         if "worker-v1" not in self._claim.get("extensions", []):
             raise RuntimeError("the server lacks the worker extension")
         return True
@@ -127,12 +129,14 @@ class Worker:
         """Renew or end the lease, record the jobs' states, and take new work."""
         records = [job.record for job in self._jobs.values()]
         attempts = [r for r in records if "count" in r]
+        lists = not self._listed or time.monotonic() >= self._next_list
         body = {
             "wake_id": self._claim["wake_id"],
             "generation": self._claim["generation"],
             "acks": [r for r in records if "count" not in r],
             "attempts": [_excused(r) if done and r["running"] else r for r in attempts],
-            "done" if done else "list": True,
+            "done": done,
+            "list": lists and not done,
         }
         sent, token = time.monotonic(), f"Bearer {self._claim['token']}"
         response = self._send("POST", f"{self._url}/ack", body, Authorization=token)
@@ -140,10 +144,9 @@ class Worker:
         if done:
             self._claim = {}
             return False
-        if (failure := reply.get("failure")) and failure != self._claim.get("failure"):
-            log.error("the subscription has failed: %s", failure["message"])
         self._renewed = sent
-        self._claim["failure"] = failure
+        if lists:
+            self._take_list(reply, sent)
         for record in records:
             job = self._jobs[record["stream"]]
             if job.stream in reply.get("stale", []):  # the stream is gone
@@ -153,10 +156,19 @@ class Worker:
             elif not job.started:  # the attempt is stored, so a crash will count
                 job.started = True
                 threading.Thread(target=self._handle, args=[job], daemon=True).start()
-        for stream in reply["streams"]:
-            if len(self._jobs) < self.lanes and self._deadline == math.inf:
+        while self._listed and len(self._jobs) < self.lanes:
+            stream = self._listed.pop(0)
+            if self._deadline == math.inf:
                 self._reserve(stream)
         return not all(job.started for job in self._jobs.values())
+
+    def _take_list(self, reply: dict[str, Any], sent: float) -> None:
+        """A list serves many jobs, so that slow lists leave time for the acks."""
+        now = time.monotonic()
+        self._listed, self._next_list = reply["streams"], now + max(now - sent, 0.5)
+        if (failure := reply.get("failure")) and failure != self._claim.get("failure"):
+            log.error("the subscription has failed: %s", failure["message"])
+        self._claim["failure"] = failure
 
     def _reserve(self, stream: dict[str, Any]) -> None:
         path, before = stream["path"], stream.get("attempt", {})
