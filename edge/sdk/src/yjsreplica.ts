@@ -13,6 +13,7 @@ const arrayBytes = 200;
 export function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
   const doc = new Y.Doc({ gc, gcFilter });
   const deferred: Uint8Array[] = [];
+  const ends = new Map<number, number>();
   let size = 0;
   let wary = false; // an unsound update may wait in the document, and fail the one that releases it
   const current = (): Y.Doc => {
@@ -26,9 +27,10 @@ export function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
   return {
     apply(update, deferrable) {
       const decoded = Y.decodeUpdate(update); // Yjs would apply the beginning of a damaged update
-      wary ||= !isSound(Y, decoded);
+      wary ||= !isSound(Y, decoded, ends);
       if (wary || !deferrable) Y.applyUpdate(current(), update);
-      else if (deferred.push(update) > 1 && (size += update.length + arrayBytes) > deferredBytes) current();
+      // A copy, because bytes in the application's values can be views of the update, and it may transfer their buffer.
+      else if (deferred.push(new Uint8Array(update)) > 1 && (size += update.length + arrayBytes) > deferredBytes) current();
       return rangesOf(Y, decoded);
     },
     version: () => versionOf(Y, current()),
@@ -49,20 +51,21 @@ function ignoreFailure(apply: () => void): void {
 
 /**
  * Reports whether an update has the form that Yjs takes for granted: one run of structs for each client, nothing empty, and no
- * reference to a later operation of the same client. Yjs waits for those of other clients, but throws at these.
+ * reference to a later operation of the same client. Yjs waits for those of other clients, but throws at these. It can also throw at
+ * an update that overlaps earlier ones. So `ends` has each client's clock after those, and is advanced.
  */
-function isSound(Y: Yjs, { structs, ds }: Update): boolean {
+function isSound(Y: Yjs, { structs, ds }: Update, ends: Map<number, number>): boolean {
   const clients = new Set<number>();
   let [client, clock] = [-1, 0];
   const isLater = (to: unknown): boolean => to instanceof Y.ID && to.client === client && to.clock >= clock;
   for (const struct of structs) {
     if (struct.id.client !== client || struct.id.clock !== clock) {
-      if (clients.has(struct.id.client)) return false;
+      if (clients.has(struct.id.client) || struct.id.clock < (ends.get(struct.id.client) ?? 0)) return false;
       ({ client, clock } = struct.id);
       clients.add(client);
     }
     if (struct.length === 0 || (struct instanceof Y.Item && (isLater(struct.origin) || isLater(struct.rightOrigin) || isLater(struct.parent)))) return false;
-    clock += struct.length;
+    ends.set(client, (clock += struct.length));
   }
   return [...ds.clients.values()].every((items) => items.every(({ len }) => len > 0));
 }

@@ -179,6 +179,33 @@ test("yjs: the document gets no part of an update or a snapshot that decodes, bu
   }
 });
 
+test("yjs: nor does it get an update that fails only because it overlaps the stream's operations", async (t) => {
+  const [author, twin] = [new Y.Doc(), new Y.Doc()];
+  author.clientID = twin.clientID = 7;
+  author.getMap("m").set("key", new Y.Text("ab"));
+  author.getMap("m").delete("key");
+  twin.getText("t").insert(0, "12345");
+  const stream = await create(fresh(), json, `[${[author, twin].map((doc) => base64(kinds.yjs.encode(doc))).join()}]`);
+  const { provider, errors } = openDocument(t, kinds.yjs, stream);
+  await provider.flush();
+  assert.deepEqual([provider.status.readError, errors.map(({ message }) => message.startsWith("skipped"))], [undefined, [true]]);
+});
+
+test("yjs: a snapshot is complete after the application has transferred the buffer of a binary value", async (t) => {
+  const { yjs } = kinds;
+  const author = yjs.create();
+  author.getMap("m").set("file", { bytes: Uint8Array.of(1, 2, 3) });
+  yjs.type(author, "abc");
+  const stream = await withSnapshot(yjs, author, yjs.encode(author), mirrorType);
+  const { doc, provider } = openDocument(t, yjs, stream, { snapshotEvery: 1 });
+  await provider.loaded;
+  const { bytes } = doc.getMap("m").get("file"); // a view of the download
+  structuredClone(bytes, { transfer: [bytes.buffer] });
+  yjs.type(doc, "!");
+  await until(async () => (await sizes(stream)).updates === 0);
+  assert.equal(await readAnew(t, yjs, stream), "abcxyz!");
+});
+
 test("yjs: a reader does not upload the deletion of a value that lost a conflict", async (t) => {
   const { yjs } = kinds;
   const updates = [yjs.create(), yjs.create()].map((doc) => (doc.getMap("m").set("key", doc.clientID), base64(yjs.encode(doc))));
@@ -211,6 +238,19 @@ test("loro: a stranger's shallow snapshot does not make the history count as upl
   const { provider, traffic } = openDocument(t, loro, stream, { doc: author, snapshotEvery: Infinity });
   await provider.flush();
   assert.deepEqual([traffic.sent > 0, await readAnew(t, loro, stream)], [true, "abcxyz"]);
+});
+
+test("loro: a shallow snapshot, which waits in the mirror, does not count as a document that has shrunk", async (t) => {
+  const { loro } = kinds;
+  const author = loro.create();
+  for (const text of [noise(30_000), "a"]) loro.type(author, text);
+  const shallow = author.export({ mode: "shallow-snapshot", frontiers: author.oplogFrontiers() });
+  const stream = await withSnapshot(loro, author, shallow);
+  const { doc, provider } = openDocument(t, loro, stream);
+  await provider.loaded;
+  loro.type(doc, "!");
+  await provider.destroy();
+  assert.equal((await sizes(stream)).snapshot, shallow.length);
 });
 
 test("loro: a shallow snapshot that is followed by its history does not make a reader refuse concurrent edits", async (t) => {

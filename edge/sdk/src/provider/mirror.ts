@@ -92,10 +92,12 @@ export class Mirror implements Position {
     return ranges;
   }
 
-  /** Encodes the document to learn its size. An update does not show how many bytes it deletes. */
-  measure(): void {
+  /** Encodes the document to learn its size, which includes the updates that wait. An update does not show how many bytes it deletes. */
+  measure(): { state: Uint8Array; waiting: Uint8Array[] } {
+    const [state, waiting] = [this.replica.encode(), this.replica.waiting()];
     this.unmeasured = 0;
-    this.shrunk = Math.max(this.snapshot.size - this.replica.encode().length, 0);
+    this.shrunk = Math.max(waiting.reduce((rest, update) => rest - update.length, this.snapshot.size - state.length), 0);
+    return { state, waiting };
   }
 
   /** Applies messages of the stream, and returns their updates. Every client skips the same ones that are no updates. */

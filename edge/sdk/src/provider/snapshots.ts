@@ -174,9 +174,8 @@ export class Snapshots {
     }
     if (mirror.snapshot.gap) return;
     const unread = target.unread();
-    const [offset, before, state, waiting] = [mirror.offset, { ...mirror.snapshot }, mirror.replica.encode(), mirror.replica.waiting()];
+    const [offset, before, { state, waiting }] = [mirror.offset, { ...mirror.snapshot }, mirror.measure()];
     const repeated = format.encode(waiting);
-    [mirror.shrunk, mirror.unmeasured] = [Math.max(before.size - state.length, 0), 0];
     // The state lacks these updates, so they must follow it in the stream.
     if (waiting.length > 0) await this.stream.append(repeated, { contentType: format.contentType, identityMatch, signal });
     // Without the mark, clients that have the deleted updates download this snapshot, and upload what it lacks.
