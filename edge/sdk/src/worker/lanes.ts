@@ -181,7 +181,7 @@ export class Lanes<T> {
       return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
     } catch (error) {
       if (!turn.called) cursor.attempts = before;
-      if (term.lease.lost.aborted) return true; // the next claim judges a running call
+      if (term.lease.lost.aborted) return true; // the next claim finds the call marked as running
       if (signal.aborted) {
         record(term, cursor, { ...before, running: false });
         return false;
