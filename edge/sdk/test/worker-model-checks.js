@@ -9,6 +9,9 @@ const [longestWaitMs, longestClaimMs] = [1000, 1100];
 // How long the requests take that release a lease, beside a short block.
 const longestReleaseMs = 800;
 
+// How long a stream's first failure in a lease holds back the retries of that lease's failures, unless a call is finished.
+const holdMs = 1000;
+
 const pauseAfterThrow = (count) => Math.min(100 * 2 ** (count - 1), 60_000);
 const pauseAfterCrash = (crashes, leaseMs) => (crashes > 2 ? leaseMs * 2 ** (crashes - 2) : 0);
 
@@ -121,8 +124,13 @@ export class Checks {
     this.world.log(`${worker.name} ends ${stream.label} ${call.first}..${call.to}: ${outcome}`);
     this.#count(outcome);
     this.#running.delete(call);
-    if (outcome === "threw") call.threwAt = this.world.clock.now;
+    if (outcome === "threw") {
+      const again = stream.cursor.calls.some(({ threwAt, lease, first }) => threwAt && lease === call.lease && first === call.first);
+      call.threwAt = this.world.clock.now;
+      if (!again) call.lease.holdUntil = call.threwAt + holdMs;
+    }
     if (outcome !== "finished") return;
+    call.lease.holdUntil = 0;
     stream.finished.push(call);
     stream.handled = Math.max(stream.handled, call.to);
     if (call.lease === this.world.server.lease) stream.retries = noRetries();
@@ -135,7 +143,9 @@ export class Checks {
     assert.ok(error.message === "the job fails" || worker.troubled, "the worker reports an error without a fault");
     if (name === undefined && lease?.holder === worker && /lease|fenced/.test(error.message)) lease.doubted = true;
     const retries = streams.get(name)?.retries;
-    if (retries) retries.pausedUntil = Math.max(retries.pausedUntil, clock.now + pauseAfterThrow(Math.max(++retries.failures, retries.count)));
+    if (!retries) return;
+    retries.pausedUntil = Math.max(retries.pausedUntil, clock.now + pauseAfterThrow(Math.max(++retries.failures, retries.count)));
+    retries.failedIn = lease;
   }
 
   killed(worker) {
@@ -229,13 +239,14 @@ export class Checks {
     }
     const able = (lease ? (lease.doubted ? [] : [lease.holder]) : workers).filter((worker) => !worker.dead && !worker.stopping && !worker.troubled);
     for (const stream of streams.values()) {
-      const { name, acked, retries: { pausedUntil, crashes } } = stream;
+      const { name, acked, retries: { pausedUntil, crashes, failedIn } } = stream;
+      const held = lease && failedIn === lease && now < lease.holdUntil;
       const isFree = (worker) => {
         const calls = running.filter((call) => call.worker === worker);
         const yields = (call) => call.work.name === name || (crashes >= 2 && call.stream.retries.crashes >= 2);
         return !worker.blocked && calls.length < worker.options.concurrency && !calls.some(yields);
       };
-      if (acked === this.#end(stream) || able.length === 0 || now < pausedUntil) stream.waitedMs = 0;
+      if (acked === this.#end(stream) || able.length === 0 || now < pausedUntil || held) stream.waitedMs = 0;
       else if (able.some(isFree)) stream.waitedMs += ms;
       assert.ok(stream.waitedMs <= (lease ? longestWaitMs : longestClaimMs), `${stream.label} has waited ${stream.waitedMs} ms for a worker with a free lane`);
     }

@@ -224,6 +224,34 @@ const histories = {
     const isExplained = ({ attempt }) => attempt?.crashes === 2 && !attempt.running && /^waits while another stream with two crashes/.test(attempt.error);
     for (; !(await world.server.pending()).some(isExplained); await world.pass(100)) assert.ok(world.clock.now < 4 * leaseMs, "the status does not say why a stream waits");
   },
+  async "a broken worker with a backlog costs each job one attempt, and hands over"(world) {
+    const attempts = [];
+    function jobOf({ attempt }) {
+      if (world.server.lease.holder.name === "w1") return { kind: "throw", ms: 600 };
+      attempts.push(attempt);
+      return {};
+    }
+    Object.assign(world, { fleet: 1, options: { concurrency: 2, batch: true }, jobOf });
+    for (const name of "abcdefgh") await world.append(`${world.server.id}/${name}`);
+    await world.pass(100);
+    world.fleet = 2;
+    await world.pass(4000);
+    assert.deepEqual(attempts, Array(8).fill(2));
+  },
+  async "a long call delays retries once, by a second, and new work not at all"(world) {
+    const [{ id }, calls] = [world.server, { a: [], b: [], c: [] }];
+    function jobOf({ name, attempt }) {
+      calls[name.at(-1)].push(world.clock.now);
+      return name.endsWith("b") ? { kind: attempt < 3 ? "throw" : undefined } : { kind: "slow", ms: 5000 };
+    }
+    Object.assign(world, { fleet: 1, options: { concurrency: 8, batch: true }, jobOf });
+    for (const name of "ab") await world.append(`${id}/${name}`);
+    await world.pass(200);
+    await world.append(`${id}/c`);
+    await world.pass(2000);
+    const { b: [first, second, third], c: [fresh] } = calls;
+    assert.ok(fresh < first + 600 && second >= first + 1000 && second < first + 1100 && third < second + 300, JSON.stringify(calls));
+  },
   async "outages of the server are neither crashes nor attempts, for the holder and for a standby"(world) {
     const attempts = [];
     Object.assign(world, { fleet: 2, options: { concurrency: 8, batch: true }, jobOf: ({ attempt }) => (attempts.push(attempt), { kind: "slow", ms: 20_000 }) });

@@ -48,6 +48,8 @@ interface Term extends Outcome {
   queue: Queue;
   /** The lease is kept until then. */
   keepUntil: number;
+  /** Until then, the streams that have failed in this lease are not retried in it. */
+  holdUntil: number;
 }
 
 /** One read of a stream, and one call of the handler. */
@@ -60,6 +62,9 @@ interface Turn {
 
 /** How long the lease is kept after a wake event. Subscriptions that select each other's wake streams would otherwise wake each other for ever. */
 const afterWakeEventMs = 3 * pollMs;
+
+/** How long a stream's first failure in a lease holds back retries, unless a turn succeeds. A broken worker thus becomes idle, and hands over. */
+const holdMs = 1000;
 
 /** Runs the handler on the pending streams, in turns. A turn may outlast its lease, and keeps its lane and its stream until it ends. */
 export class Lanes<T> {
@@ -101,15 +106,16 @@ export class Lanes<T> {
     while (lease.held()) {
       // Without the extension, new work waits for the next claim, so retries must not prolong this one.
       const time = lease.extended ? now() : claimedAt;
+      const holds = time < term.holdUntil;
       const hasRoom = (): boolean => !stop.aborted && this.#turns.size < options.concurrency;
-      for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns)); ) this.#start(term, cursor);
+      for (let cursor; hasRoom() && (cursor = queue.take(time, this.#turns, holds)); ) this.#start(term, cursor);
       const busy = [...this.#turns.values()].some((turn) => turn.term === term);
       if (term.retryAt !== undefined && this.#turns.size === 0) break; // this worker may be what is broken
       const lingers = now() < term.keepUntil;
       if (!busy && (stop.aborted || !(lingers || (lease.extended && queue.waiting > 0)))) break;
       const releaseAt = this.#graceEndedAt + grant.claim.lease_ttl_ms; // a handler that ignores its signal must not keep the standbys waiting
       if (now() >= releaseAt) break;
-      const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, lingers ? term.keepUntil : Infinity, releaseAt);
+      const next = Math.min(lease.extended && hasRoom() ? queue.nextDue(time) : Infinity, holds ? term.holdUntil : Infinity, lingers ? term.keepUntil : Infinity, releaseAt);
       await this.#changed.wait(undefined, next === Infinity ? undefined : next - now());
     }
     await lease.end(stop);
@@ -137,7 +143,7 @@ export class Lanes<T> {
       isCalling: () => [...this.#turns.values()].some((turn) => turn.called && turn.term.queue === queue),
     };
     const lease = new Lease(connection, `${url}/ack`, claim, sentAt, holder);
-    const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0 });
+    const term = (this.#last = { lease, queue, succeeded: finished.length > 0, keepUntil: 0, holdUntil: 0 });
     lease.lost.addEventListener("abort", () => {
       this.#abort(lease.lost.reason, ({ called }) => !called);
       // Another lane may notice the loss just after a blocking handler has returned, and before its promise has settled.
@@ -175,8 +181,8 @@ export class Lanes<T> {
       if (!batch) return false;
       await this.#call(turn, batch);
       term.lease.ack({ stream: cursor.name, from: cursor.offset, offset: batch.offset, closed: (batch.closed && this.context.options.reportClose) || undefined });
-      [term.succeeded, term.retryAt] = [true, undefined];
-      Object.assign(cursor, { offset: batch.offset, skippedBytes: 0, attempts: fromJson(), failures: 0 });
+      [term.succeeded, term.retryAt, term.holdUntil] = [true, undefined, 0];
+      Object.assign(cursor, { offset: batch.offset, skippedBytes: 0, attempts: fromJson(), failures: 0, failedInLease: false });
       // Without the extension, a busy stream must not prolong the claim.
       return !batch.upToDate && (term.lease.extended || batch.offset < cursor.tail);
     } catch (error) {
@@ -190,7 +196,10 @@ export class Lanes<T> {
       const changed = !turn.called && hasCode(error, "stream-not-found", "stream-gone", "offset-gone", "offset-not-retained");
       if (changed && term.lease.extended) return false;
       record(term, cursor, failed(cursor.attempts, ++cursor.failures, error));
-      if (term.lease.extended) term.retryAt = cursor.attempts.due;
+      if (term.lease.extended) {
+        if (!cursor.failedInLease) term.holdUntil = now() + holdMs;
+        [term.retryAt, cursor.failedInLease] = [cursor.attempts.due, true];
+      }
       if (!changed || cursor.failures > 1) this.context.report(error, cursor.name);
       return true;
     }

@@ -11,6 +11,8 @@ export interface Cursor {
   attempts: Attempts;
   /** How often this worker has failed at the offset, in a read or a call. */
   failures: number;
+  /** Whether one of those failures was in this lease. */
+  failedInLease?: boolean;
 }
 
 /** The pending streams of one lease, in the order of their turns. */
@@ -67,13 +69,14 @@ export class Queue {
 
   /**
    * Takes the next stream that is due at `time`, and that can run beside the `running` ones. Healthy streams and retries alternate,
-   * so that neither kind waits for all of the other.
+   * so that neither kind waits for all of the other. With `holds`, it leaves those that have failed in this lease.
    */
-  take(time: number, running: ReadonlyMap<string, { cursor: Cursor }>): Cursor | undefined {
+  take(time: number, running: ReadonlyMap<string, { cursor: Cursor }>, holds: boolean): Cursor | undefined {
     const hasSuspect = this.#retries.size > 0 && [...running.values()].some(({ cursor }) => isSuspect(cursor.attempts));
     for (const waiting of this.#retryFirst ? [this.#retries, this.#healthy] : [this.#healthy, this.#retries]) {
       for (const cursor of waiting) {
-        if (cursor.attempts.due > time || running.has(cursor.name) || (hasSuspect && isSuspect(cursor.attempts))) continue;
+        if (cursor.attempts.due > time || (holds && cursor.failedInLease)) continue;
+        if (running.has(cursor.name) || (hasSuspect && isSuspect(cursor.attempts))) continue;
         waiting.delete(cursor);
         this.#retryFirst = waiting === this.#healthy;
         return cursor;
