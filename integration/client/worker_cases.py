@@ -156,6 +156,59 @@ class Cases(unittest.TestCase):
         self.assertEqual([a["retry_in_ms"] for a in failed], [100, 200])
         self.assertEqual(failed[1]["error"], "ValueError('why')")
 
+    def test_a_broken_worker_costs_each_job_one_attempt_and_hands_over(self) -> None:
+        for n in range(3):
+            self.add(str(n), "job")
+        released, over = threading.Event(), threading.Event()
+        self.addCleanup(over.set)
+
+        def head_start(_: float) -> None:
+            released.set()
+            over.wait()
+
+        with mock.patch("worker.time") as clock:
+            clock.monotonic.return_value = time.monotonic()
+            clock.sleep = head_start
+            self.start(lanes=1)
+            for _ in range(3):
+                call = self.expect("job")
+                self.link.renewals(2)  # the earlier failures are due again
+                call.result.set_exception(ValueError("broken"))
+            while not released.wait(0.01):
+                self.assertTrue(self.calls.empty())
+        self.start()
+        for _ in range(3):
+            self.expect("job", 2)
+
+    def test_a_long_job_delays_retries_only_once(self) -> None:
+        self.add("a", "long")
+        with mock.patch("worker.time") as clock:
+            clock.monotonic.return_value = 0
+            self.start()
+            self.expect("long")
+            self.add("b", "bad")
+            self.expect("bad").result.set_exception(ValueError("why"))
+            self.link.renewals(3)
+            self.add("c", "new")
+            self.expect("new")
+            clock.monotonic.return_value = 1
+            self.expect("bad", 2).result.set_exception(ValueError("why"))
+            self.expect("bad", 3)
+
+    def test_a_pause_of_the_process_within_the_lease_cancels_nothing(self) -> None:
+        self.add("attrs", 1, 2)  # a name without a short URL
+        with mock.patch("worker.time") as clock:
+            clock.monotonic.return_value = 0
+            self.start()
+            call = self.expect(1)
+            clock.monotonic.return_value = 500
+            # The request must not outlast the lease.
+            while self.link.acks.get().extensions["timeout"]["read"] > 100:
+                self.assertFalse(call.job.cancelled.is_set())
+            self.assertFalse(call.job.cancelled.is_set())
+            call.finish()
+            self.expect(2)
+
     def test_a_failed_read_is_no_attempt(self) -> None:
         self.add("a", 1)
         self.link.read_faults += ["refuse", "503"]

@@ -52,6 +52,8 @@ class Worker:
         self._misses = 0  # failures in a row, of any streams, that were no attempts
         self._next_list = 0.0
         self._listed: list[dict[str, Any]] = []  # the streams that wait for a lane
+        self._failed: set[str] = set()  # in this lease, since the last success
+        self._hold = 0.0  # the retries of those streams wait until then
 
     def stop(self, grace: float = 20) -> None:
         """Start no more jobs, and cancel the running ones after grace seconds."""
@@ -65,7 +67,7 @@ class Worker:
             ):
                 self._changed.clear()
                 if not self._step():
-                    self._changed.wait(0.5)
+                    self._changed.wait(self._within_lease(0.5))
         finally:
             self._cancel()
             if self._claim:
@@ -73,8 +75,6 @@ class Worker:
 
     def _step(self, done: bool = False) -> bool:
         """Talk to the server, and report whether more is to be said at once."""
-        if time.monotonic() > self._renewed + self.lease * 2 / 3:
-            self._cancel()  # the lease may end before the next request does
         try:
             if self._claim and not done and time.monotonic() > self._claimed + 3600:
                 self._renew_token()
@@ -109,11 +109,12 @@ class Worker:
             self._send("PUT", self._url, config).raise_for_status()
             self._subscribed = True
         terms = {"worker": socket.gethostname(), "lease_ttl_ms": int(self.lease * 1000)}
+        self._renewed = time.monotonic()
         response = self._send("POST", f"{self._url}/claim", terms)
         if response.status_code == 409:  # there is no work, or another worker has it
             return False
         self._claim = response.raise_for_status().json()
-        self._claimed, self._listed = time.monotonic(), []
+        self._claimed, self._listed, self._failed = time.monotonic(), [], set()
         if "worker-v1" not in self._claim.get("extensions", []):
             raise RuntimeError("the server lacks the worker extension")
         return True
@@ -152,7 +153,7 @@ class Worker:
             if job.stream in reply.get("stale", []):  # the stream is gone
                 job.cancelled.set()
             if not record.get("running"):
-                del self._jobs[job.stream]
+                self._end(job)
             elif not job.started:  # the attempt is stored, so a crash will count
                 job.started = True
                 threading.Thread(target=self._handle, args=[job], daemon=True).start()
@@ -160,7 +161,21 @@ class Worker:
             stream = self._listed.pop(0)
             if self._deadline == math.inf:
                 self._reserve(stream)
-        return not all(job.started for job in self._jobs.values())
+        if self._failed and not self._jobs:  # this worker may be what is broken
+            self._report(done=True)
+            time.sleep(0.75)  # a standby claims twice a second
+            return True
+        late = time.monotonic() > sent + self.lease / 3
+        return late or not all(job.started for job in self._jobs.values())
+
+    def _end(self, job: Job) -> None:
+        """A new failure holds back retries, so that a broken worker becomes idle."""
+        del self._jobs[job.stream]
+        if "count" not in job.record:
+            self._failed.clear()
+        elif "error" in job.record and job.stream not in self._failed:
+            self._hold = time.monotonic() + 1
+            self._failed.add(job.stream)
 
     def _take_list(self, reply: dict[str, Any], sent: float) -> None:
         """A list serves many jobs, so that slow lists leave time for the acks."""
@@ -172,6 +187,8 @@ class Worker:
 
     def _reserve(self, stream: dict[str, Any]) -> None:
         path, before = stream["path"], stream.get("attempt", {})
+        if path in self._failed and time.monotonic() < self._hold:
+            return
         if before.get("running") and self._after_outage():
             before = _excused(before)
         count = before.get("count", 0) + 1
@@ -222,11 +239,20 @@ class Worker:
     def _after_outage(self) -> bool:
         return time.monotonic() < self._away + 2 * self.lease
 
+    def _within_lease(self, seconds: float) -> float:
+        """Limit a wait to the rest of the lease, and cancel the jobs at its end."""
+        left = self._renewed + self.lease - time.monotonic()
+        if self._claim and left > 0:
+            return min(seconds, left)
+        self._cancel()
+        return seconds
+
     def _cancel(self) -> None:
         for job in self._jobs.values():
             job.cancelled.set()
 
     def _send(self, method: str, url: str, body: Any, **headers: str) -> httpx.Response:
+        limit = self._within_lease(self.lease / 4)
         return self.client.request(
-            method, url, json=body, headers=headers, timeout=self.lease / 4
+            method, url, json=body, headers=headers, timeout=limit
         )
