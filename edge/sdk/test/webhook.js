@@ -148,6 +148,23 @@ test("the manual's receiver pauses after a job that throws, repeats only that jo
   assert.deepEqual([r.logged, r.wakes.length], [Array(3).fill("cannot resize"), 4]);
 });
 
+test("the manual's receiver ends a wake with a stream whose name Bucket.stream refuses, and goes on with others", async (t) => {
+  const handled = [];
+  const r = await manualsReceiver(t, (job) => handled.push(job));
+  await r.subscribe("resizer");
+  const [url, headers] = [`${server}/v1/buckets/${r.bucket.name}/stream/jobs/attrs`, { Authorization: `Bearer ${token}`, "Content-Type": json }];
+  await fetch(url, { method: "PUT", headers, body: "1" });
+  await until(() => r.logged.length > 0);
+  assert.deepEqual([/is a route/.test(r.logged[0]), r.pauses.length], [true, 1]);
+  await create("jobs/a", json, "2", r.bucket);
+  r.resume();
+  await until(() => handled.length > 0 && r.pauses.length > 0);
+  await fetch(url, { method: "DELETE", headers });
+  r.resume();
+  await r.idle();
+  assert.deepEqual(handled, [2]);
+});
+
 test("the manual's receiver ends a wake in which a read hangs", async (t) => {
   const handled = [];
   const r = await manualsReceiver(t, (job) => handled.push(job));

@@ -419,6 +419,15 @@ test("onError hears of a subscription that cannot wake, and of its deletion", as
   assert.equal(worker.errors.at(-1).error.code, "subscription-not-found");
 });
 
+test("a worker handles streams whose names Bucket.stream refuses", async (t) => {
+  const [from, names] = [new Bucket(server, { bucket: fresh(), token, backoff }), ["jobs/attrs", "streams"]];
+  await from.create();
+  for (const name of names) await call("PUT", name, [name], `/v1/buckets/${from.name}/stream`);
+  const worker = start(t, "names", { from, pattern: "**", start: "beginning" });
+  await until(() => worker.batches.length + worker.errors.length >= names.length);
+  assert.deepEqual([names.flatMap(worker.messages), worker.errors], [names, []]);
+});
+
 test("a handler may throw anything", async (t) => {
   const id = await subscribe();
   const revoked = Proxy.revocable({}, {});
