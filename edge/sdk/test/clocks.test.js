@@ -56,9 +56,10 @@ test("a retry is not sent if the device has slept while its token was renewed", 
 test("a worker does not acknowledge work after its lease, although the clock was set back", async (t) => {
   const [page, id, stop, errors] = [new Page(), fresh(), new AbortController(), []];
   await create(`${id}/a`, json, "1");
-  let acks = 0;
-  const from = bucketIn(page, (url, init) => ((acks += String(url).endsWith("/ack")), fetch(url, init)));
-  const done = from.work(id, { streams: [`${id}/a`], wakeStream: `${id}-wakes`, signal: stop.signal, onError: (error) => errors.push(error.message) }, () => {
+  let [acks, called] = [0, false]; // the request before the call records its attempt
+  const from = bucketIn(page, (url, init) => ((acks += called && String(url).endsWith("/ack")), fetch(url, init)));
+  const done = from.work(id, { streams: [`${id}/a`], start: "tail", wakeStream: `${id}-wakes`, signal: stop.signal, onError: (error) => errors.push(error.message) }, () => {
+    called = true;
     page.pass(31_000);
     page.setClock(-31_000);
   });
