@@ -158,7 +158,7 @@ export class Lease {
 
   async #keep(): Promise<void> {
     const at = this.#at;
-    for (let done = false; !done && !this.lost.aborted; ) {
+    for (let done = false; !done && this.held(); ) {
       const [time, pollAt] = [now(), this.extended ? at.polled + pollMs : Infinity];
       const pause = Math.min(at.due, pollAt, at.renewed + this.claim.lease_ttl_ms / 3) - time;
       if (pause > 0) {
