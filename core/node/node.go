@@ -247,6 +247,9 @@ func (n *Node) wireBuckets() {
 	if c := o.Cluster; c != nil {
 		policy.Changes, policy.Edge, policy.Peers, policy.Count = n.ClusterMetadata(buckets.ChangedKey), c.Buckets != nil, c.Peers, c.Count
 		local.Configurable, n.buckets = c.Configurable, c.Buckets
+		if n.directory != nil {
+			policy.Recorded = n.directory.FeatureVersion
+		}
 	}
 	n.policy = buckets.NewPolicy(policy)
 	if n.buckets == nil {

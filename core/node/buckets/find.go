@@ -13,7 +13,13 @@ import (
 // has not heard of the bucket yet.
 func (p *Policy) Cached(bucket string) (namespace.Settings, bool) {
 	known := p.known.Load()
-	return known.buckets[bucket].Settings, known.has(bucket) || p.o.Groups.Level() < feature.Applications
+	return known.buckets[bucket].Settings, known.has(bucket) || !p.mayHaveApplications()
+}
+
+// mayHaveApplications reports whether the cluster may have reached feature.Applications. The member list can be missing or old,
+// as after a power loss, but every member records a version before the cluster decides on it.
+func (p *Policy) mayHaveApplications() bool {
+	return p.o.Groups.Level() >= feature.Applications || p.o.Recorded != nil && p.o.Recorded() >= feature.Applications
 }
 
 // Find returns the settings of a stream's bucket, for requests that must not miss them. It asks for them if they are not

@@ -32,6 +32,8 @@ type PolicyOptions struct {
 	Changes Record
 	Edge    bool
 	Peers   func() []string
+	// Recorded returns the feature version in a member's data directory. It is nil at an edge.
+	Recorded func() uint64
 	// Count calls Policy.Count on another member. If it is nil, limits only count the groups that this node leads.
 	Count func(ctx context.Context, member string, totals map[string]namespace.Used) (namespace.Count, error)
 }

@@ -8,7 +8,10 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/feature"
 	"ursula/core/node/buckets"
+	"ursula/core/node/replica"
+	"ursula/core/routing"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
 )
@@ -101,4 +104,20 @@ func TestLateSettingsAreAsOldAsTheirRequest(t *testing.T) {
 		time.Sleep(10*time.Second + time.Millisecond)
 		expectPublic(t, p, "after the change", false)
 	})
+}
+
+// A member that starts without its member list knows too low a feature version. It used to conclude that no bucket has the
+// setting yjs, and closed a document when an editor left.
+func TestAMemberWithoutItsListLooksSettingsUp(t *testing.T) {
+	slots, err := routing.OpenTable(nil, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	groups := replica.NewSet(replica.Options{Slots: slots, Level: func() uint64 { return feature.Index }})
+	for recorded, want := range map[uint64]bool{feature.Identity: true, feature.Applications: false} {
+		p := buckets.NewPolicy(buckets.PolicyOptions{Groups: groups, Recorded: func() uint64 { return recorded }})
+		if _, cached := p.Cached("docs"); cached != want {
+			t.Errorf("with feature version %d in the directory, cached is %v", recorded, cached)
+		}
+	}
 }
