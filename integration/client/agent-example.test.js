@@ -301,3 +301,23 @@ scene("a reader that comes after a stop gets the answer so far", async (s) => {
   await stop(s.bucket, "r");
   await sees(s.reader(), "answers/r/0", "one", "stopped");
 });
+
+/** Finishes the run's first answer, and deletes it. */
+async function deleteAnswer(s) {
+  (await s.begin()).call.finish("two");
+  await s.acknowledged();
+  await s.bucket.stream("answers/r/0").handle().delete();
+}
+
+scene("the user's retry replaces a deleted answer", async (s) => {
+  await deleteAnswer(s);
+  await start(s.bucket, { ...request, turn: 1 });
+  (await s.calls.take()).finish("anew");
+  await sees(s.reader(), "answers/r/1", "anew", "finished");
+});
+
+scene("a run whose answer is deleted can be stopped and read", async (s) => {
+  await deleteAnswer(s);
+  await stop(s.bucket, "r");
+  await sees(s.reader(), "answers/r/0", "stopped");
+});

@@ -9,7 +9,7 @@ import (
 
 // TestAgentExample takes the backend of docs/examples/agent through deploys, crashes, stops and retries.
 func TestAgentExample(t *testing.T) {
-	const tests = 20
+	const tests = 22
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
 	report := vitest.Run(t, ".", []string{"agent-example.test.js", "--config=examples.config.js", "--maxConcurrency=15"}, harness.URLVar+"="+server.URL())

@@ -1,6 +1,6 @@
 // The backend of an agent's runs. README.md describes the streams, and why the steps have this order.
 import { writeAnswer } from "@ursula/sdk/ai";
-import { isFinish } from "./follow.js";
+import { ignoreDeleted, isFinish } from "./follow.js";
 
 const contentType = "application/json";
 
@@ -17,10 +17,10 @@ export async function stop(bucket, id) {
   if (current?.answer) await seal(bucket.stream(current.answer));
 }
 
-/** Closes an answer, which ends its writer and its readers, and reports whether it had been finished. */
+/** Closes an answer, which ends its writer and its readers, and reports whether it had been finished. A deleted one has not. */
 async function seal(answer, signal) {
-  await answer.handle().close({ signal });
-  return (await answer.last(1, { signal })).messages.some(isFinish);
+  const end = await answer.handle().close({ signal }).then(() => answer.last(1, { signal })).catch(ignoreDeleted);
+  return end?.messages.some(isFinish);
 }
 
 /** Starts a worker. `generate(prompt, signal)` returns the chunks of an answer, and the options are those of `bucket.work`. */
