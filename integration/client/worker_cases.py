@@ -180,7 +180,7 @@ class Cases(unittest.TestCase):
         for _ in range(3):
             self.expect("job", 2)
 
-    def test_a_long_job_delays_retries_only_once(self) -> None:
+    def test_a_long_job_delays_fast_failures_only_once(self) -> None:
         self.add("a", "long")
         with mock.patch("worker.time") as clock:
             clock.monotonic.return_value = 0
@@ -194,6 +194,27 @@ class Cases(unittest.TestCase):
             clock.monotonic.return_value = 1
             self.expect("bad", 2).result.set_exception(ValueError("why"))
             self.expect("bad", 3)
+
+    def test_a_slow_failure_holds_back_retries_for_twice_its_time(self) -> None:
+        self.add("a", "long")
+        with mock.patch("worker.time") as clock:
+            clock.monotonic.return_value = 0
+            self.start()
+            self.expect("long")
+            self.add("b", "bad")
+            call = self.expect("bad")
+            # The first failure adds a second, and a minute is the limit.
+            for fails, retried in (5, 16), (21, 31), (71, 131):
+                clock.monotonic.return_value = fails
+                call.result.set_exception(ValueError("timeout"))
+                while call.job.record["running"]:
+                    time.sleep(0.01)
+                self.link.renewals(3)  # one in flight, the failure, and the next
+                clock.monotonic.return_value = retried - 0.5
+                self.add(f"c{fails}", "new")
+                self.expect("new")
+                clock.monotonic.return_value = retried
+                call = self.expect("bad", call.job.attempt + 1)
 
     def test_a_pause_of_the_process_within_the_lease_cancels_nothing(self) -> None:
         self.add("attrs", 1, 2)  # a name without a short URL

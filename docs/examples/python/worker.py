@@ -25,6 +25,7 @@ class Job:
     record: dict[str, Any]  # for the server: the attempt, or finally the ack
     cancelled: threading.Event = field(default_factory=threading.Event)
     started: bool = False
+    took: float = 0  # the seconds until the handler raised
 
 
 def _excused(attempt: dict[str, Any]) -> dict[str, Any]:
@@ -169,12 +170,14 @@ class Worker:
         return late or not all(job.started for job in self._jobs.values())
 
     def _end(self, job: Job) -> None:
-        """A new failure holds back retries, so that a broken worker becomes idle."""
+        """A failure holds back retries, so that a broken worker becomes idle."""
         del self._jobs[job.stream]
         if "count" not in job.record:
             self._failed.clear()
-        elif "error" in job.record and job.stream not in self._failed:
-            self._hold = time.monotonic() + 1
+        elif "error" in job.record:
+            seconds = 2 * job.took + (0 if job.stream in self._failed else 1)
+            until = time.monotonic() + min(seconds, 60)
+            self._hold = max(self._hold, until) if self._failed else until
             self._failed.add(job.stream)
 
     def _take_list(self, reply: dict[str, Any], sent: float) -> None:
@@ -205,6 +208,7 @@ class Worker:
 
     def _handle(self, job: Job) -> None:
         record = _excused(job.record)  # until the handler is called
+        called = 0.0
         try:
             url = f"{self.root}/{quote(job.stream)}"
             query = {"offset": record["offset"], "max_bytes": 1}  # one whole message
@@ -212,7 +216,7 @@ class Worker:
             for message in response.raise_for_status().json():
                 if job.cancelled.is_set():
                     break
-                record = job.record | {"running": False}
+                record, called = job.record | {"running": False}, time.monotonic()
                 result = self.handler(message, job)
                 if isinstance(result, Coroutine):
                     result = asyncio.run(result)
@@ -224,6 +228,7 @@ class Worker:
                 record, self._misses = {"stream": job.stream, "offset": offset}, 0
         except BaseException as error:
             if record["count"] == job.attempt:
+                job.took = time.monotonic() - called
                 log.exception("%s: attempt %d has failed", job.stream, job.attempt)
                 pause = min(100 * 2 ** (job.attempt - 1), 60_000)
             else:

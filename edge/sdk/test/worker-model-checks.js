@@ -9,8 +9,8 @@ const [longestWaitMs, longestClaimMs] = [1000, 1100];
 // How long the requests take that release a lease, beside a short block.
 const longestReleaseMs = 800;
 
-// How long a stream's first failure in a lease holds back the retries of that lease's failures, unless a call is finished.
-const holdMs = 1000;
+// How long a call that throws after `ms` holds back the retries of its lease's failures, unless a call is finished. It may have thrown in that lease before.
+const holdMs = (ms, again) => Math.min((again ? 0 : 1000) + 2 * ms, 60_000);
 
 const pauseAfterThrow = (count) => Math.min(100 * 2 ** (count - 1), 60_000);
 const pauseAfterCrash = (crashes, leaseMs) => (crashes > 2 ? leaseMs * 2 ** (crashes - 2) : 0);
@@ -47,7 +47,7 @@ export class Checks {
     const [stream, messages, { lease }] = [world.streamOf(offset), world.messagesOf(call.work), world.server];
     const last = parseInt(offset) / stream.size;
     const [first, to] = [last - messages.length, last + Number(closed && world.reportClose)];
-    Object.assign(call, { stream, lease, first, to, from: first - skippedBytes / stream.size, expiries: this.#expiries, lateRequests: this.#lateRequests, outages: this.#outages });
+    Object.assign(call, { stream, lease, startedAt: world.clock.now, first, to, from: first - skippedBytes / stream.size, expiries: this.#expiries, lateRequests: this.#lateRequests, outages: this.#outages });
     world.log(`${worker.name} begins ${stream.label} ${first}..${to}`, { attempt, skipped: first - call.from || undefined, closed: closed || undefined, job });
     this.#count("calls");
 
@@ -127,7 +127,7 @@ export class Checks {
     if (outcome === "threw") {
       const again = stream.cursor.calls.some(({ threwAt, lease, first }) => threwAt && lease === call.lease && first === call.first);
       call.threwAt = this.world.clock.now;
-      if (!again) call.lease.holdUntil = call.threwAt + holdMs;
+      call.lease.holdUntil = Math.max(call.lease.holdUntil ?? 0, call.threwAt + holdMs(call.threwAt - call.startedAt, again));
     }
     if (outcome !== "finished") return;
     call.lease.holdUntil = 0;

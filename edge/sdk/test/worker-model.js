@@ -238,7 +238,45 @@ const histories = {
     await world.pass(4000);
     assert.deepEqual(attempts, Array(8).fill(2));
   },
-  async "a long call delays retries once, by a second, and new work not at all"(world) {
+  async "a broken worker whose calls time out one after another costs each job one attempt"(world) {
+    const attempts = [];
+    function jobOf({ attempt }) {
+      if (world.server.lease.holder.name === "w1") return { kind: "throw", ms: 5000 };
+      attempts.push(attempt);
+      return {};
+    }
+    Object.assign(world, { fleet: 1, options: { concurrency: 8, batch: true }, jobOf });
+    for (const name of "abc") {
+      await world.append(`${world.server.id}/${name}`);
+      await world.pass(2500);
+      world.fleet = 2;
+    }
+    await world.pass(4000);
+    assert.deepEqual(attempts, [2, 2, 2]);
+  },
+  async "a broken worker hands over although its retries overlap"(world) {
+    const attempts = {};
+    function jobOf({ name, attempt }) {
+      if (world.server.lease.holder.name === "w1") return { kind: "throw", ms: attempt > 1 ? { a: 3000, b: 4000 }[name.at(-1)] : { a: 0, b: 0, c: 2000 }[name.at(-1)] };
+      attempts[name.at(-1)] = attempt;
+      return {};
+    }
+    Object.assign(world, { fleet: 1, options: { concurrency: 8, batch: true }, jobOf });
+    for (const name of "abc") await world.append(`${world.server.id}/${name}`);
+    await world.pass(100);
+    world.fleet = 2;
+    await world.pass(6000);
+    assert.deepEqual(attempts, { a: 3, b: 3, c: 2 });
+  },
+  async "a long call delays the retry of a slow failure by twice its time, and by a minute at most"(world) {
+    const [calls, jobs] = [[], [{ kind: "throw", ms: 31_000 }, { kind: "throw", ms: 1000 }]];
+    const jobOf = ({ name }) => (name.endsWith("b") ? (calls.push(world.clock.now), jobs.shift() ?? {}) : { kind: "slow", ms: 95_000 });
+    Object.assign(world, { fleet: 1, options: { concurrency: 8, batch: true }, jobOf });
+    for (const name of "ab") await world.append(`${world.server.id}/${name}`);
+    await world.pass(95_000);
+    assert.deepEqual([calls[1] - calls[0], calls[2] - calls[1]].map((ms) => Math.floor(ms / 100) * 100), [31_000 + 60_000, 1000 + 2000]);
+  },
+  async "a long call delays the retries of a fast failure once, by a second, and new work not at all"(world) {
     const [{ id }, calls] = [world.server, { a: [], b: [], c: [] }];
     function jobOf({ name, attempt }) {
       calls[name.at(-1)].push(world.clock.now);

@@ -58,13 +58,17 @@ interface Turn {
   cursor: Cursor;
   controller: AbortController;
   called: boolean;
+  calledAt?: number;
 }
 
 /** How long the lease is kept after a wake event. Subscriptions that select each other's wake streams would otherwise wake each other for ever. */
 const afterWakeEventMs = 3 * pollMs;
 
-/** How long a stream's first failure in a lease holds back retries, unless a turn succeeds. A broken worker thus becomes idle, and hands over. */
-const holdMs = 1000;
+const [firstHoldMs, longestHoldMs] = [1000, 60_000];
+
+/** How long a failure holds back retries, unless a turn succeeds. The other calls of a broken worker end meanwhile, so it becomes idle, and hands over. */
+const holdMs = ({ cursor, calledAt }: Turn): number =>
+  Math.min((cursor.failedInLease ? 0 : firstHoldMs) + (calledAt === undefined ? 0 : 2 * (now() - calledAt)), longestHoldMs);
 
 /** Runs the handler on the pending streams, in turns. A turn may outlast its lease, and keeps its lane and its stream until it ends. */
 export class Lanes<T> {
@@ -197,7 +201,7 @@ export class Lanes<T> {
       if (changed && term.lease.extended) return false;
       record(term, cursor, failed(cursor.attempts, ++cursor.failures, error));
       if (term.lease.extended) {
-        if (!cursor.failedInLease) term.holdUntil = now() + holdMs;
+        term.holdUntil = Math.max(term.holdUntil, now() + holdMs(turn));
         [term.retryAt, cursor.failedInLease] = [cursor.attempts.due, true];
       }
       if (!changed || cursor.failures > 1) this.context.report(error, cursor.name);
@@ -235,7 +239,7 @@ export class Lanes<T> {
     const work = this.context.options.streams?.includes(name) ? all : withoutWakes(all);
     if (work !== all) term.keepUntil = now() + afterWakeEventMs;
     if (!this.#hasNews(work, work)) return;
-    turn.called = true;
+    [turn.called, turn.calledAt] = [true, now()];
     // The handler may never return, and the platform may kill the process for that.
     const excuse = (): void => { if (this.context.stop.aborted && !lease.lost.aborted) record(term, cursor, excused(cursor.attempts)); };
     signal.addEventListener("abort", excuse);
