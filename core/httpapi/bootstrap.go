@@ -33,7 +33,7 @@ func (b *bootstrap) size() uint64 {
 func (b *bootstrap) buffer() int64 { return min(int64(b.size())+multipartOverhead, multipartBuffer) }
 
 // isCompressible reports whether the response is worth compressing. That of a text stream is, like a page. That of another
-// stream is if its messages are so small that the framing matters, to judge by the piece that is loaded.
+// stream is if its messages are so small that the framing matters, going by the piece that is loaded.
 func (b *bootstrap) isCompressible() bool {
 	if stream.IsText(b.updates.Info.ContentType) && b.size() > minCompressed {
 		return true

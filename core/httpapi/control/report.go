@@ -135,7 +135,7 @@ func (d *reportDecoder) attempt() error {
 	return d.check(attempt.Stream, attempt.Offset)
 }
 
-// check judges the ack or attempt that was added last.
+// check validates the ack or attempt that was added last.
 func (d *reportDecoder) check(path, offset string) error {
 	switch {
 	case path == "":

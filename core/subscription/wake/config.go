@@ -129,7 +129,7 @@ func (c Config) checkBounds() error {
 	return CheckLease(c.LeaseTTL)
 }
 
-// CheckLease judges the length of a lease. The error wraps ErrInvalid.
+// CheckLease validates the length of a lease. The error wraps ErrInvalid.
 func CheckLease(milliseconds int64) error {
 	if milliseconds < MinLeaseTTL || milliseconds > MaxLeaseTTL {
 		return fmt.Errorf("%w: lease_ttl_ms must be from %d to %d", ErrInvalid, MinLeaseTTL, MaxLeaseTTL)
