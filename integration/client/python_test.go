@@ -121,7 +121,7 @@ func TestPythonWorker(t *testing.T) {
 func TestPythonWorkerExample(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{})
-	example := manual.Read(t, "docs/use/python.md").Section("A worker")
+	example := manual.Read(t, "docs/use/workers.md").Section("In Python")
 	cmd := pythonCommand(t, "-u", "-c", strings.ReplaceAll(example[0].Text, "http://127.0.0.1:4437", server.URL()))
 	cmd.Stderr = t.Output()
 	stdout, err := cmd.StdoutPipe()

@@ -1,4 +1,4 @@
-"""Tests the worker of docs/use/python.md. The address of a server is the only argument.
+"""Tests the worker of docs/use/workers.md. A server's address is the only argument.
 
 Leases outlast the tests, so that a slow machine causes no retries.
 """

@@ -25,7 +25,7 @@ func executed(page string) bool {
 	}
 	return path.Dir(page) == "docs/examples" || slices.Contains([]string{
 		"README.md", "docs/use/quickstart.md", "docs/use/command-line.md", "docs/use/following.md", "docs/reference/configuration.md",
-		"docs/reference/limits.md",
+		"docs/reference/limits.md", "docs/use/subscriptions.md",
 	}, page)
 }
 

@@ -43,10 +43,10 @@ test("a receiver handles every message in order, although it and the server fail
   await assert.rejects(builtIn.verifyWebhook(body, signature), /key is not in/);
 });
 
-// Serves the receiver of docs/use/sdk.md, as the page has it. No lease expires, and the test runs the timers:
+// Serves the receiver of docs/use/subscriptions.md, as the page has it. No lease expires, and the test runs the timers:
 // `tick` the renewals, `resume` the pauses, and `timeOut` the timeouts. Requests hang while `hangs` holds for their URL.
 async function manualsReceiver(t, resize) {
-  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/sdk.md`, "utf8");
+  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/subscriptions.md`, "utf8");
   const [, recipe] = /```js\n(async function receive[^]*?)```/.exec(page);
   const [timers, pauses, timeouts, reports, logged, answers, wakes] = [new Set(), [], [], [], [], [], []];
   const network = { hangs: () => false, hung: 0 };

@@ -1,4 +1,4 @@
-// The sentences of docs/use/workers.md and docs/reference/sdk.md that worker.js does not test. They need the worker extension.
+// The sentences of docs/use/workers.md that worker.js does not test. They need the worker extension.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
