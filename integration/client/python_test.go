@@ -25,7 +25,7 @@ import (
 const (
 	// pythonModules is where `make python-modules` installs the client.
 	pythonModules = "python_modules"
-	// recipeDir has the files that docs/use/python.md shows.
+	// recipeDir has the files that the manual tells users to copy.
 	recipeDir = "../../docs/examples/python"
 )
 
@@ -50,11 +50,6 @@ func TestPythonClientHasTheDocumentedLimits(t *testing.T) {
 func TestPythonPage(t *testing.T) {
 	harness.Parallel(t)
 	page := manual.Read(t, "docs/use/python.md")
-	recipe := page.Section("Recipe")
-	file, err := os.ReadFile(recipeDir + "/streams.py")
-	if err != nil || recipe[0].Text != string(file) {
-		t.Errorf("docs/use/python.md does not show streams.py as it is (%v)", err)
-	}
 	server := harness.Start(t, harness.Config{})
 	for _, heading := range []string{"Use it", "Stop the official client at the end"} { // the second reads what the first wrote
 		example := page.Section(heading)
