@@ -19,7 +19,7 @@ func TestDocumentListsEveryKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	span := regexp.MustCompile(`(?m)^(### .*\n\n\| key \| environment \|.*\n(\|.*\n)*\n)+`).FindIndex(text)
+	span := regexp.MustCompile(`(?m)^(### .*\n\n\| key \| kind \|.*\n(\|.*\n)*\n)+`).FindIndex(text)
 	if span == nil {
 		t.Fatal("docs/reference/configuration.md has no table of keys")
 	}
@@ -43,14 +43,14 @@ func tables() string {
 		if g.title == hiddenGroup {
 			continue
 		}
-		fmt.Fprintf(&b, "### %s\n\n| key | environment | kind | default | what it is |\n|---|---|---|---|---|\n", g.title)
+		fmt.Fprintf(&b, "### %s\n\n| key | kind | default | what it is |\n|---|---|---|---|\n", g.title)
 		for _, k := range g.keys {
 			v := k.value(&shown)
 			text := "`" + v.String() + "`"
 			if v.String() == "" {
 				text = "empty"
 			}
-			fmt.Fprintf(&b, "| `%s` | `%s` | %s | %s | %s |\n", k.name, k.env(), v.Type(), text, k.usage)
+			fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.name, v.Type(), text, k.usage)
 		}
 		b.WriteString("\n")
 	}
