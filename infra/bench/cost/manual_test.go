@@ -105,7 +105,8 @@ func (m manual) sizing() []passage {
 		m.savings(),
 		m.bills([]string{"messages of 256 B", "small", "medium", "large"},
 			m.messages(100, 100, 1_000), m.messages(3_000, 6_000, 10_000), m.messages(20_000, 100_000, 100_000)),
-		m.measurements(),
+		m.clientTraffic(),
+		m.costByRate(),
 		phrase("A month has # hours", whole(m.Hours)),
 		phrase("adds # B for the headers", whole(packetOverhead)),
 	}
@@ -160,18 +161,23 @@ func (m manual) savings() passage {
 	)
 }
 
-func (m manual) measurements() passage {
+func (m manual) clientTraffic() passage {
 	var rows [][]string
 	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.Small} {
 		load := m.loads[name]
-		var rates, bytes, cpu []string
-		for _, between := range load.Between {
-			rates, bytes, cpu = append(rates, whole(float64(between.Rate))), append(bytes, whole(between.Bytes)), append(cpu, whole(between.CPU))
-		}
-		rows = append(rows, []string{name, whole(load.Append.Up.Bytes + load.Append.Down.Bytes), whole(load.SSE.Down.Bytes), whole(load.SSEGzip.Down.Bytes),
-			strings.Join(rates, "; "), strings.Join(bytes, "; "), strings.Join(cpu, "; ")})
+		rows = append(rows, []string{name, whole(load.Append.Up.Bytes + load.Append.Down.Bytes), whole(load.SSE.Down.Bytes), whole(load.SSEGzip.Down.Bytes)})
 	}
-	return table([]string{"one append of", "request and response, B", "SSE event, B", "with gzip, B", "at appends/s", "between nodes, B", "CPU, us"}, rows...)
+	return table([]string{"one append of", "request and response, B", "SSE event, B", "with gzip, B"}, rows...)
+}
+
+func (m manual) costByRate() passage {
+	var rows [][]string
+	for _, name := range []string{traffic.Token, traffic.ThreeTokens, traffic.Small} {
+		for _, between := range m.loads[name].Between {
+			rows = append(rows, []string{name, whole(float64(between.Rate)), whole(between.Bytes), whole(between.CPU)})
+		}
+	}
+	return table([]string{"appends of", "appends/s", "between nodes, B per append", "CPU, us per append"}, rows...)
 }
 
 func (m manual) aws() []passage {
