@@ -10,6 +10,9 @@ var (
 	// ErrUnreachable means that a request was not carried out, and will not be. After any other
 	// error it may have been.
 	ErrUnreachable = errors.New("node cannot be reached")
+	// ErrBusy is wrapped beside ErrUnreachable if there was no room for a request. It says nothing about the peer's
+	// health, or about who leads.
+	ErrBusy = errors.New("peer is busy")
 	// ErrStarting is the answer of a node that cannot serve a call yet. Only its text reaches the caller.
 	ErrStarting = errors.New("node is starting")
 )
@@ -46,13 +49,15 @@ type Outbox interface {
 	Flush()
 }
 
-// Until says when a call is no longer worth waiting for. The zero value never does.
+// Until says what a call does not wait for. With the zero value, it waits like any other.
 type Until struct {
 	// Over ends the call when it is closed, with ErrUnreachable, unless the request has been sent.
 	Over <-chan struct{}
 	// Again says that the caller can repeat the call. Then Over also ends one that was sent, unless
 	// the answer is about to arrive.
 	Again bool
+	// Priority marks a call as the cluster's own although its method is ForClients, so that it does not wait for its turn.
+	Priority bool
 }
 
 // Handler answers a call on a goroutine of its own. It owns the payload. The context is canceled when

@@ -77,6 +77,12 @@ func (m Method) Compressed() bool {
 	return m == Propose || m == ProposeAll || m == ReadIndex || m == Advance || m == Plan
 }
 
+// ForClients reports whether a method carries the requests of clients, so that its calls grow with the load. The others
+// are the cluster's own calls, which never wait behind these.
+func (m Method) ForClients() bool {
+	return m == Propose || m == ProposeAll || m == Drive || m == Plan || m == List || m == Buckets || m == TakeOver
+}
+
 // Compressed reports whether a service's streams are compressed. It is part of the wire format.
 func (s Service) Compressed() bool { return s == ServiceTails || s == ServiceEvents }
 

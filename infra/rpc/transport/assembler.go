@@ -12,12 +12,13 @@ import (
 // assembler joins fragments to messages. It allocates memory only for what has arrived, and
 // the sender has at most maxInterleaved messages under way. The zero value has no other limit.
 type assembler struct {
-	memory *quota.Counter // shared with other connections
+	memory callMemory // shared with other connections
 	begun  map[uint64]*fragments
 }
 
 // fragments are the beginning of a message.
 type fragments struct {
+	memory  *quota.Counter // counts parts
 	parts   [][]byte
 	size    int  // of all that have arrived
 	dropped bool // there was no memory for one, so none is kept
@@ -36,13 +37,13 @@ func (a *assembler) add(h wire.Header, body []byte) (m Message, whole bool, err 
 		if a.begun == nil {
 			a.begun = make(map[uint64]*fragments)
 		}
-		f = new(fragments)
+		f = &fragments{memory: a.memory.of(h)}
 		a.begun[h.ID] = f
 	}
-	if !f.dropped && a.memory.Take(len(body), f.size) {
+	if !f.dropped && f.memory.Take(len(body), f.size) {
 		f.parts = append(f.parts, bytes.Clone(body))
 	} else {
-		a.drop(f)
+		f.drop()
 	}
 	if f.size += len(body); more {
 		return Message{}, false, nil
@@ -51,9 +52,9 @@ func (a *assembler) add(h wire.Header, body []byte) (m Message, whole bool, err 
 	return Message{Header: h, body: slices.Concat(f.parts...), owned: true, dropped: f.dropped}, true, nil
 }
 
-func (a *assembler) drop(f *fragments) {
+func (f *fragments) drop() {
 	if !f.dropped {
-		a.memory.Release(f.size)
+		f.memory.Release(f.size)
 		f.parts, f.dropped = nil, true
 	}
 }
@@ -61,7 +62,7 @@ func (a *assembler) drop(f *fragments) {
 // forget drops what has arrived of a message.
 func (a *assembler) forget(id uint64) {
 	if f := a.begun[id]; f != nil {
-		a.drop(f)
+		f.drop()
 		delete(a.begun, id)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 func TestAMessageWithoutMemoryIsDroppedAndOthersGoOn(t *testing.T) {
 	memory := quota.NewCounter(5)
-	a := assembler{memory: memory}
+	a := assembler{memory: callMemory{cluster: memory}}
 	add := func(id uint64, flags wire.Flags, body string) Message {
 		t.Helper()
 		m, whole, err := a.add(wire.Header{ID: id, Flags: flags}, []byte(body))

@@ -43,16 +43,25 @@ func (t *Transport) CallUntil(ctx context.Context, u rpc.Until, peer string, m r
 	if err != nil {
 		return nil, err
 	}
+	mode := Wait | Priority
+	if window := c.windows[m]; window != nil && !u.Priority {
+		err = window.acquire(ctx, u.Over)
+		if err != nil {
+			return nil, err
+		}
+		defer window.release()
+		mode = Wait
+	}
 	w := &call{conn: c, done: make(chan struct{})}
 	id, err := c.Expect(w, 0)
 	if err != nil {
 		return nil, err
 	}
 	w.header = wire.Header{Kind: wire.Call, Channel: uint32(m), ID: id}
-	w.large, err = c.sendParts(w.header, Wait, payload, ctx.Done())
+	w.large, err = c.sendParts(w.header, mode, payload, ctx.Done())
 	if err != nil && c.Forget(id) {
-		if ctx.Err() != nil {
-			err = unreachable(context.Cause(ctx))
+		if ctx.Err() != nil && !errors.Is(err, ErrUnreachable) { // it has waited for room in the outbox
+			err = busy(context.Cause(ctx))
 		}
 		return nil, err
 	}
@@ -112,6 +121,9 @@ func (w *call) wait(ctx context.Context, u rpc.Until) ([]byte, error) {
 // end, it was certainly not carried out.
 func (w *call) abandon(cause error) error {
 	if w.recall() {
+		if w.lost == nil { // the connection works, but has not got to the end of the request
+			return busy(cause)
+		}
 		return unreachable(cause)
 	}
 	_ = w.conn.Send(w.cancel(), Urgent, nil, nil) // a connection without room for it is about to fail
@@ -143,7 +155,7 @@ func (t *Transport) Tell(peer string, m rpc.Method, payload []byte) bool {
 	if !up {
 		return false
 	}
-	_, err = c.sendParts(wire.Header{Kind: wire.Tell, Channel: uint32(m)}, 0, [][]byte{payload}, nil)
+	_, err = c.sendParts(wire.Header{Kind: wire.Tell, Channel: uint32(m)}, priorityOf(m), [][]byte{payload}, nil)
 	return err == nil
 }
 

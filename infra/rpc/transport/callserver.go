@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"ursula/core/base/quota"
 	"ursula/core/base/rpc"
 	"ursula/infra/rpc/transport/wire"
 )
@@ -32,11 +33,28 @@ func (t *Transport) HandleLater(m rpc.Method, l Later) { t.laters[m].Store(&l) }
 // text of rpc.Unanswered.
 func (t *Transport) Handle(m rpc.Method, h rpc.Handler) { t.handlers[m].Store(&h) }
 
-// Bounds of the calls of one peer that are under way.
+// Bounds of the calls of one peer and one method that are under way.
 const (
 	maxCalls     = 512
-	maxCallBytes = 256 << 20 // of payloads
+	maxCallBytes = 256 << 20 // of payloads; a call of one frame may exceed it
 )
+
+// callLoad is what counts against those bounds.
+type callLoad struct{ calls, bytes int }
+
+// callMemory counts the payloads above wire.MaxBody of all peers (see Options.CallBytes). The zero value has no limit.
+type callMemory struct{ clients, cluster *quota.Counter }
+
+func newCallMemory(limit int64) callMemory {
+	return callMemory{clients: quota.NewCounter(limit), cluster: quota.NewCounter(limit)}
+}
+
+func (m callMemory) of(call wire.Header) *quota.Counter {
+	if rpc.Method(call.Channel).ForClients() {
+		return m.clients
+	}
+	return m.cluster
+}
 
 // callServer answers the calls that arrive on one connection.
 type callServer struct {
@@ -44,8 +62,7 @@ type callServer struct {
 	c *Conn
 
 	mu      sync.Mutex
-	calls   int
-	bytes   int
+	loads   [256]callLoad                 // by rpc.Method
 	cancels map[uint64]context.CancelFunc // of running handlers, by id of the call
 }
 
@@ -119,14 +136,17 @@ func (s *callServer) refuse(h wire.Header, flags wire.Flags, text string) error 
 func (s *callServer) admit(m Message) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.calls >= maxCalls || s.calls > 0 && s.bytes+len(m.body) > maxCallBytes {
+	load := &s.loads[m.Channel]
+	if load.calls >= maxCalls {
 		return false
 	}
-	if size := len(m.body); size > wire.MaxBody && !s.t.callMemory.Take(size, 0) {
-		return false
+	if size := len(m.body); size > wire.MaxBody {
+		if load.bytes+size > maxCallBytes || !s.t.callMemory.of(m.Header).Take(size, 0) {
+			return false
+		}
 	}
-	s.calls++
-	s.bytes += len(m.body)
+	load.calls++
+	load.bytes += len(m.body)
 	return true
 }
 
@@ -142,7 +162,7 @@ func (s *callServer) run(handle rpc.Handler, h wire.Header, payload []byte) {
 		defer s.end(h, len(payload))
 		answer, err := handle(ctx, s.c.peer.Node, payload)
 		if h.Kind == wire.Call {
-			s.answer(h, answer, err)
+			s.answer(ctx, h, answer, err)
 		}
 	})
 }
@@ -150,19 +170,22 @@ func (s *callServer) run(handle rpc.Handler, h wire.Header, payload []byte) {
 func (s *callServer) end(h wire.Header, size int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.calls--
-	s.bytes -= size
+	load := &s.loads[h.Channel]
+	load.calls--
+	load.bytes -= size
 	if size > wire.MaxBody {
-		s.t.callMemory.Release(size)
+		s.t.callMemory.of(h).Release(size)
 	}
 	if h.Kind == wire.Call {
 		delete(s.cancels, h.ID)
 	}
 }
 
-// answer sends the answer. If it cannot, the connection has ended, and with it the caller's
-// wait.
-func (s *callServer) answer(h wire.Header, answer []byte, err error) {
+// answer sends the answer, unless ctx ends first: the caller has then given up, or lost the connection.
+func (s *callServer) answer(ctx context.Context, h wire.Header, answer []byte, err error) {
+	if ctx.Err() != nil {
+		return
+	}
 	if err == nil && len(answer) > MaxCall {
 		err = fmt.Errorf("%w: answer of %d bytes, limit %d", ErrTooLarge, len(answer), MaxCall)
 	}
@@ -170,7 +193,7 @@ func (s *callServer) answer(h wire.Header, answer []byte, err error) {
 	if err != nil {
 		flags, answer = wire.Failed, []byte(err.Error())
 	}
-	_, _ = s.c.sendParts(h.Answer(flags), Wait, [][]byte{answer}, s.c.ctx.Done())
+	_, _ = s.c.sendParts(h.Answer(flags), Wait|priorityOf(rpc.Method(h.Channel)), [][]byte{answer}, ctx.Done())
 }
 
 func (s *callServer) cancel(id uint64) {
@@ -201,7 +224,7 @@ func (r *Reply) Answer(answer []byte) {
 	}
 	go func() {
 		defer r.server.end(r.header, r.size)
-		r.server.answer(r.header, answer, nil)
+		r.server.answer(r.server.c.ctx, r.header, answer, nil)
 	}()
 }
 

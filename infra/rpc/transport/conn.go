@@ -35,6 +35,7 @@ type Conn struct {
 	answered bool                // the reader has queued answers that are not written yet
 	monitor  monitor
 
+	windows   map[rpc.Method]window // never changes
 	overWatch overWatch
 	unknown   [256]atomic.Bool // by rpc.Method: the peer runs a release without it
 
@@ -51,7 +52,7 @@ type Conn struct {
 func newConn(o *opened, tick time.Duration, shortOfCPU func() bool) *Conn {
 	c := &Conn{
 		net: o.conn, line: o.line, dialed: o.dialed, peer: o.peer, class: o.class,
-		out: newOutbox(), pending: newPending(), rest: make(chan struct{}, 1),
+		out: newOutbox(), pending: newPending(), windows: newWindows(), rest: make(chan struct{}, 1),
 	}
 	if c.line.hold(); o.compresses() {
 		c.blocks = wire.NewBlockWriter(c.net, shortOfCPU)

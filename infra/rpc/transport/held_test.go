@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/base/rpc"
 	"ursula/infra/rpc/transport/wire"
 )
 
@@ -17,7 +18,8 @@ func TestAnAnswerWithoutRoomCounts(t *testing.T) {
 		defer here.Close()
 		c := newConn(newOpened(here), 1, nil)
 		s := newCallServer(&Transport{}, c)
-		m := Message{Header: wire.Header{Kind: wire.Call, ID: 1}, body: make([]byte, 10)}
+		m := Message{Header: wire.Header{Kind: wire.Call, Channel: uint32(rpc.Propose), ID: 1}, body: make([]byte, 10)}
+		load := &s.loads[rpc.Propose]
 		if !s.admit(m) {
 			t.Fatal("not admitted")
 		}
@@ -28,13 +30,13 @@ func TestAnAnswerWithoutRoomCounts(t *testing.T) {
 		r.Answer(make([]byte, 10))
 		r.Send()
 		synctest.Wait()
-		if s.calls != 1 || s.bytes != 10 {
-			t.Errorf("%d calls, %d bytes count while the answer waits", s.calls, s.bytes)
+		if load.calls != 1 || load.bytes != 10 {
+			t.Errorf("%d calls, %d bytes count while the answer waits", load.calls, load.bytes)
 		}
 		c.takeBatch()
 		synctest.Wait()
-		if s.calls != 0 || s.bytes != 0 || !c.out.waits() {
-			t.Errorf("afterwards %d calls, %d bytes count", s.calls, s.bytes)
+		if load.calls != 0 || load.bytes != 0 || !c.out.waits() {
+			t.Errorf("afterwards %d calls, %d bytes count", load.calls, load.bytes)
 		}
 	})
 }

@@ -39,7 +39,18 @@ const (
 	// Compressed messages may refer to earlier ones, and later ones to them. The sizes of packets then tell about their
 	// content, so they must have no keys or credentials. A message in fragments is never compressed.
 	Compressed
+	// Priority messages have twice the room of others, so they cannot be crowded out. One in fragments overtakes those
+	// without priority that have not begun.
+	Priority
 )
+
+// room returns the limit for messages of this mode, given that for ordinary ones.
+func (m Mode) room(ordinary int) int {
+	if m&Priority != 0 {
+		return 2 * ordinary
+	}
+	return ordinary
+}
 
 // outbox holds the frames and the large messages that wait to be written. A write takes all
 // frames at once.
@@ -87,7 +98,7 @@ func (o *outbox) fits(n int, m Mode, channel uint32) bool {
 	case m&Ordered != 0 && (o.shares[channel]+n > channelBytes || o.holdsLarge(channel)):
 		return false
 	}
-	return len(o.frames) < roomBytes
+	return len(o.frames) < m.room(roomBytes)
 }
 
 // await returns when there is room. While it waits it gives up the mutex.

@@ -163,3 +163,19 @@ func taken(o *outbox) []byte {
 	b, _ := o.take(nil)
 	return b
 }
+
+func TestPriorityInAFullQueue(t *testing.T) {
+	o := newOutbox()
+	put := func(m Mode) error { return o.put(make([]byte, roomBytes), m, 0, nil) }
+	if put(0) != nil || put(0) == nil || put(Priority) != nil || put(Priority) == nil {
+		t.Error("frames with priority do not have twice the room")
+	}
+	for o.putLarge(&large{}, nil) == nil {
+	}
+	for i := range 2 {
+		l := &large{mode: Priority}
+		if err := o.putLarge(l, nil); err != nil || o.large[maxInterleaved+i] != l {
+			t.Errorf("large message %d does not follow those that have begun: %v", i, err)
+		}
+	}
+}

@@ -245,12 +245,16 @@ func (o *outbox) putLarge(l *large, stop <-chan struct{}) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	room := func() bool {
-		return len(o.large) < maxLarge && (l.mode&Ordered == 0 || !o.holdsLarge(l.header.Channel))
+		return len(o.large) < l.mode.room(maxLarge) && (l.mode&Ordered == 0 || !o.holdsLarge(l.header.Channel))
 	}
 	if err := o.await(room, l.mode, stop); err != nil {
 		return err
 	}
-	o.large = append(o.large, l)
+	at := len(o.large)
+	for l.mode&Priority != 0 && at > maxInterleaved && o.large[at-1].mode&Priority == 0 {
+		at--
+	}
+	o.large = slices.Insert(o.large, at, l)
 	o.signal()
 	return nil
 }

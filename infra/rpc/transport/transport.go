@@ -20,6 +20,7 @@
 //   - The goroutine that reads a connection never blocks. It refuses with Busy what it cannot
 //     hand over at once.
 //   - All that waits to be written has a bound, and so has the share of each channel.
+//   - Calls for clients (rpc.Method.ForClients) cannot use up the room of other methods.
 //   - Ordered messages of a channel arrive in the order in which they were sent.
 //   - Only messages that allow it enter the history of compression, so no size depends on the content of another.
 //   - A connection on which nothing arrives for Options.DeadAfter ends.
@@ -40,7 +41,6 @@ import (
 	"time"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/quota"
 	"ursula/core/base/rpc"
 	"ursula/infra/rpc/transport/nodetls"
 	"ursula/infra/rpc/transport/wire"
@@ -98,7 +98,8 @@ type Options struct {
 	// The default is 3 s.
 	DeadAfter time.Duration
 	// CallBytes bounds the calls above 64 KiB that are arriving or being answered, of all peers together. Others
-	// are refused with ErrBusy. A single call may be larger. The default is no limit.
+	// are refused with ErrBusy. A single call may be larger. The calls for clients and the cluster's own are counted
+	// separately. The default is no limit.
 	CallBytes int64
 	// Secret reports whether the payload of a call may contain keys or credentials, although its method is
 	// rpc.Method.Compressed. Such a call is not compressed. By default none is secret.
@@ -135,8 +136,8 @@ func (o *Options) local() net.Addr {
 var (
 	// ErrUnreachable: the request was certainly not carried out, and will not be.
 	ErrUnreachable = rpc.ErrUnreachable
-	// ErrBusy is wrapped beside ErrUnreachable if the peer had no room.
-	ErrBusy = errors.New("peer is busy")
+	// ErrBusy is wrapped beside ErrUnreachable if the peer, or the connection to it, had no room.
+	ErrBusy = rpc.ErrBusy
 	// ErrRefused is wrapped beside ErrUnreachable, with the reason, if one of the two nodes
 	// does not admit the other.
 	ErrRefused = errors.New("connection was refused")
@@ -157,6 +158,8 @@ func (e *RemoteError) Error() string { return fmt.Sprintf("node %s: %s", e.Peer,
 
 func unreachable(cause error) error { return fmt.Errorf("%w: %w", ErrUnreachable, cause) }
 
+func busy(cause error) error { return unreachable(fmt.Errorf("%w: %w", ErrBusy, cause)) }
+
 func lost(cause error) error { return fmt.Errorf("%w: %w", ErrLost, cause) }
 
 func refused(reason string) error { return fmt.Errorf("%w: %s", ErrRefused, reason) }
@@ -169,7 +172,7 @@ type Transport struct {
 	unidentified unidentified
 	inbound      *inbound
 	services     services
-	callMemory   *quota.Counter // see Options.CallBytes
+	callMemory   callMemory
 
 	handlers [256]atomic.Pointer[rpc.Handler]
 	prompts  [256]atomic.Pointer[Prompt]
@@ -192,7 +195,7 @@ func New(o Options) (*Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Transport{options: o, inbound: newInbound(), peers: map[string]*peer{}, changed: make(chan struct{}), callMemory: quota.NewCounter(o.CallBytes)}
+	t := &Transport{options: o, inbound: newInbound(), peers: map[string]*peer{}, changed: make(chan struct{}), callMemory: newCallMemory(o.CallBytes)}
 	if o.TLS != nil {
 		if t.certificates, err = nodetls.Load(*o.TLS, o.Logger); err != nil {
 			return nil, err
