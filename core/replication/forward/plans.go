@@ -17,7 +17,8 @@ import (
 
 // Plans sends queries about streams (see Query) to other nodes in batches. All queries that wait for the same node
 // share its next call, whatever their groups are, and identical queries share a response. For linearizability, a query
-// is answered only by a call that was sent after the client's read began. Methods may be called concurrently.
+// is answered only by a call that was sent after the client's read began. A call is canceled when the last of its
+// readers gives up. Methods may be called concurrently.
 type Plans struct {
 	calls  rpc.Caller
 	method rpc.Method // rpc.Plan, or rpc.List
@@ -42,9 +43,9 @@ func (p *Plans) ask(ctx context.Context, peer string, query []byte, size uint64,
 	p.count.Queries.Add(1)
 	q := p.queueFor(peer)
 	b, place := q.join(query, size, sentAfter)
-	answer, err := b.wait(ctx, place)
+	answer, err := q.wait(ctx, b, place)
 	if err == nil && len(answer) == 0 {
-		return q.retryAlone(b, place).wait(ctx, 0)
+		return q.wait(ctx, q.retryAlone(b, place), 0)
 	}
 	return answer, err
 }
@@ -123,7 +124,10 @@ type planBatch struct {
 	answers [][]byte      // an empty response means that the query must be resent in its own call
 	err     error
 
-	retries map[int]*planBatch // calls that resend single queries, by index; guarded by planQueue.mu
+	// The rest is guarded by planQueue.mu.
+	retries map[int]*planBatch // calls that resend single queries, by index
+	readers int                // that have not given up. Once it is back at 0, the batch is abandoned and takes no more
+	cancel  context.CancelFunc // of the call; nil until that is sent
 }
 
 // join adds a query to the next batch, and returns that batch and the query's index in it.
@@ -133,8 +137,9 @@ type planBatch struct {
 func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *planBatch, place int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if !sentAfter.IsZero() && q.last != nil && q.last.began.After(sentAfter) {
+	if !sentAfter.IsZero() && q.last != nil && q.last.readers > 0 && q.last.began.After(sentAfter) {
 		if place, asked := q.last.indexOf[string(query)]; asked {
+			q.last.readers++
 			return q.last, place
 		}
 	}
@@ -159,6 +164,7 @@ func (q *planQueue) join(query []byte, size uint64, sentAfter time.Time) (b *pla
 
 func (b *planBatch) add(query []byte, size uint64) (place int) {
 	b.joined++
+	b.readers++
 	place, asked := b.indexOf[string(query)]
 	if !asked {
 		place = len(b.queries)
@@ -180,19 +186,43 @@ func (q *planQueue) send(b *planBatch) {
 func (q *planQueue) execute(b *planBatch) {
 	ctx, cancel := context.WithTimeout(context.Background(), planTimeout)
 	defer cancel()
+	q.mu.Lock()
+	b.cancel = cancel
+	abandoned := b.readers == 0
+	q.mu.Unlock()
+	if abandoned {
+		return
+	}
 	buggify.Delay("forward: between closing a batch of queries and sending it")
 	b.answers, b.err = q.call(ctx, q.peer, b.queries)
 	buggify.Delay("forward: between the response to queries and waking their readers")
 	close(b.done)
 }
 
-// wait returns the answer to a query.
-func (b *planBatch) wait(ctx context.Context, place int) ([]byte, error) {
+// wait returns the answer to a query. Each reader of b calls it once.
+func (q *planQueue) wait(ctx context.Context, b *planBatch, place int) ([]byte, error) {
 	select {
 	case <-b.done:
 		return b.answers[place], b.err
 	case <-ctx.Done():
+		q.leave(b)
 		return nil, context.Cause(ctx)
+	}
+}
+
+// leave records that a reader has given up on b. After the last one, the call is canceled or never sent.
+func (q *planQueue) leave(b *planBatch) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	b.readers--
+	if b.readers > 0 {
+		return
+	}
+	if q.next == b {
+		q.next = nil
+	}
+	if b.cancel != nil {
+		b.cancel()
 	}
 }
 
@@ -200,12 +230,12 @@ func (b *planBatch) wait(ctx context.Context, place int) ([]byte, error) {
 // query that the server left unanswered because it was slow (see sharedCallTimeout). place is the query's index in b.
 //
 // It returns a new batch with only that query. Several callers may share the query, and each of them calls retryAlone.
-// Only the first call resends it, and all calls return the same batch.
+// Only the first call resends it, and all calls return the same batch, unless that was abandoned.
 func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a := b.retries[place]
-	if a == nil {
+	if a == nil || a.readers == 0 {
 		a = &planBatch{queries: b.queries[place : place+1], done: make(chan struct{})}
 		if b.retries == nil {
 			b.retries = make(map[int]*planBatch)
@@ -213,6 +243,7 @@ func (q *planQueue) retryAlone(b *planBatch, place int) *planBatch {
 		b.retries[place] = a
 		go q.execute(a)
 	}
+	a.readers++
 	return a
 }
 
