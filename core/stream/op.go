@@ -51,13 +51,13 @@ var operations = [...]properties{
 	OpCreate:         {feature.Initial, byClient, reservesDisk, streamQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCreate},
 	OpAppend:         {feature.Initial, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).endsFit},
 	OpDelete:         {feature.Initial, byClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpTouch:          {feature.Initial, byNode, reservesDisk, noQuota, checkpointed, resendable, noIncarnation, nil},
+	OpTouch:          {feature.Initial, forClient, reservesDisk, noQuota, checkpointed, resendable, noIncarnation, nil},
 	OpExpire:         {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpRetain:         {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpRelease:        {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpActivate:       {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpAbandon:        {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpSettle:         {feature.Initial, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpRetain:         {feature.Initial, forClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpRelease:        {feature.Initial, forClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpActivate:       {feature.Initial, forClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpAbandon:        {feature.Initial, forClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
+	OpSettle:         {feature.Initial, forClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 	OpFlush:          {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, (*Command).validFlush},
 	OpSweep:          {feature.Initial, byNode, skipsDiskCheck, noQuota, bookkeeping, sendOnce, noIncarnation, nil},
 	OpMetadata:       {feature.Initial, byNode, reservesDisk, noQuota, checkpointed, sendOnce, noIncarnation, (*Command).validMetadata},
@@ -71,8 +71,8 @@ var operations = [...]properties{
 	OpTransaction:    {feature.Extensions, byClient, reservesDisk, byteQuota, checkpointed, sendOnce, noIncarnation, (*Command).oneAffinity},
 	OpBucket:         {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 	OpDate:           {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
-	OpCopy:           {feature.Index, byNode, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCopy},
-	OpDetach:         {feature.Index, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, newIncarnation, nil},
+	OpCopy:           {feature.Index, forClient, reservesDisk, byteQuota, checkpointed, sendOnce, newIncarnation, (*Command).validCopy},
+	OpDetach:         {feature.Index, forClient, skipsDiskCheck, noQuota, checkpointed, sendOnce, newIncarnation, nil},
 	OpFold:           {feature.Applications, byNode, reservesDisk, noQuota, checkpointed, sendOnce, newIncarnation, (*Command).validFold},
 	OpImport:         {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
 	OpImportProducer: {feature.Extensions, byNode, skipsDiskCheck, noQuota, checkpointed, sendOnce, noIncarnation, nil},
@@ -102,8 +102,9 @@ type (
 )
 
 const (
-	byClient proposerRule = iota + 1 // clients request the operation; edge servers may propose it as well as nodes
-	byNode                           // only nodes may propose it
+	byClient  proposerRule = iota + 1 // clients request the operation; edge servers may propose it as well as nodes
+	byNode                            // only nodes may propose it
+	forClient                         // like byNode, but a client's read or fork causes it
 )
 
 const (
@@ -154,6 +155,9 @@ func (op Op) known() bool { return op.properties().proposer != 0 }
 
 // FromClient reports whether clients request the operation. Edges may propose only these.
 func (op Op) FromClient() bool { return op.properties().proposer == byClient }
+
+// HasPriority reports whether the operation is the cluster's own work, which the commands of clients must not crowd out.
+func (op Op) HasPriority() bool { return op.properties().proposer == byNode }
 
 // ReservesDisk reports whether the operation must be refused while the disk is full.
 func (op Op) ReservesDisk() bool { return op.properties().disk != skipsDiskCheck }

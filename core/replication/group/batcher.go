@@ -18,7 +18,7 @@ import (
 const (
 	maxBatchCommands  = 1024
 	maxBatchBytes     = 4 << 20
-	maxQueuedCommands = 32 << 10
+	maxQueuedCommands = 32 << 10 // commands with priority have twice the room
 	maxQueuedBytes    = 64 << 20
 
 	// Once the queue holds maxQueuedBytes, it rejects commands with more than smallCommand bytes of data. It still
@@ -140,13 +140,17 @@ func (b *Batcher) enqueue(proposals ...*Proposal) error {
 	for _, p := range proposals {
 		bytes += len(p.Command.Data)
 	}
+	most := maxQueuedCommands
+	if proposals[0].Command.Op.HasPriority() {
+		most *= 2
+	}
 	held := b.ticker.holds(proposals)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
 	case b.closed:
 		return ErrShutdown
-	case len(b.queue)+len(proposals) > maxQueuedCommands, b.bytes >= maxQueuedBytes && bytes > smallCommand:
+	case len(b.queue)+len(proposals) > most, b.bytes >= maxQueuedBytes && bytes > smallCommand:
 		return ErrOverloaded
 	}
 	b.queue = append(b.queue, proposals...)
