@@ -247,7 +247,7 @@ func (s *Server) open(ctx context.Context) (err error) {
 // A member that starts alone waits for a majority for as long as it takes.
 func (s *Server) awaitReady(ctx context.Context) error {
 	err := s.node.Ready(ctx)
-	for s.cluster != nil && errors.Is(err, group.ErrNoLeader) && ctx.Err() == nil {
+	for s.cluster != nil && group.MissedLeader(err) && ctx.Err() == nil {
 		err = s.node.Ready(ctx)
 	}
 	if err == nil && s.cluster != nil {

@@ -178,7 +178,7 @@ func (g *Guard) verify(ctx context.Context) (id manifest.Identity, ok bool) {
 			o.Log.Error("object store for cold objects cannot be used yet; appends go on, reads of cold objects get 503", "err", err)
 		}
 		pause := failures.Next()
-		if errors.Is(err, group.ErrNoLeader) { // retry soon, because writes wait at the Gate meanwhile
+		if group.MissedLeader(err) { // retry soon, because writes wait at the Gate meanwhile
 			pause = leaderRetry
 		}
 		_ = backoff.Sleep(ctx, pause)

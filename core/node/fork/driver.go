@@ -111,7 +111,7 @@ const leaderTimeout, leaderPause = 10 * time.Second, 25 * time.Millisecond
 func (d *Driver) Complete(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	for began := time.Now(); time.Since(began) < CopyTimeout; {
 		result, err := d.Drive(ctx, name, f)
-		electing := errors.Is(err, group.ErrNoLeader) && time.Since(began) < leaderTimeout && backoff.Sleep(ctx, leaderPause) == nil
+		electing := group.MissedLeader(err) && time.Since(began) < leaderTimeout && backoff.Sleep(ctx, leaderPause) == nil
 		if !electing && !errors.Is(err, stream.ErrPending) {
 			return result, err
 		}

@@ -97,7 +97,7 @@ func mayRepeat(c *stream.Command, err error) bool {
 	switch {
 	case errors.Is(err, group.ErrUnknownOutcome):
 		return c.Resendable()
-	case errors.Is(err, group.ErrNoLeader):
+	case group.MissedLeader(err):
 		return true
 	case errors.Is(err, group.ErrShutdown):
 		return errors.As(err, &remote) // retry only if the leader's node is shutting down, not this one
@@ -174,7 +174,7 @@ func (s *sender) send(
 	ctx context.Context, leader string, replaced <-chan struct{}, m rpc.Method, c *stream.Command,
 ) (stream.Result, error) {
 	head, call := s.traced(ctx, leader, m)
-	r, err := s.sendWith(ctx, leader, rpc.Until{Over: replaced, Again: c.Resendable()}, m, head, c)
+	r, err := s.sendWith(ctx, leader, rpc.Until{Over: replaced, Again: c.Resendable(), Priority: c.Op.HasPriority()}, m, head, c)
 	endSpan(call, err)
 	if m == rpc.Propose {
 		s.counts.sent(err)
@@ -198,9 +198,12 @@ func (s *sender) sendWith(
 // initial size of the buffer into which a command is encoded.
 const commandOverhead = 512
 
-// callError classifies a call that got no response. If the node was unreachable, the command was not executed.
+// callError classifies a call that got no response. If the node was busy or unreachable, the command was not executed.
 // Otherwise its outcome is unknown.
 func callError(err error) error {
+	if errors.Is(err, rpc.ErrBusy) {
+		return fmt.Errorf("%w: %w", group.ErrOverloaded, err)
+	}
 	if errors.Is(err, rpc.ErrUnreachable) {
 		return fmt.Errorf("%w: %w", group.ErrNoLeader, err)
 	}

@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -19,7 +18,7 @@ func (e *Engine) Confirm(ctx context.Context) error {
 	for {
 		leader, changed := e.leader()
 		err := e.confirm(ctx, leader)
-		if err == nil || !errors.Is(err, group.ErrNoLeader) || !waited.pause(ctx, changed) {
+		if err == nil || !group.MissedLeader(err) || !waited.pause(ctx, changed) {
 			return err
 		}
 		if err := e.checkRoute(); err != nil {
@@ -179,7 +178,8 @@ type pending struct {
 // errLeaderChanged ends the wait for a response from a leader that has been replaced.
 var errLeaderChanged = fmt.Errorf("%w: another node leads", group.ErrNoLeader)
 
-// wait returns the response to the request. It returns an error instead if leaderReplaced is closed or ctx ends first.
+// wait returns the response to the request. It returns an error instead if leaderReplaced is closed or ctx ends first,
+// or if the peer was busy.
 //
 // wait notices these two events only once the response is late, that is, after hedgeDelay. Until then it blocks on
 // p.doneOrLate alone, because a select on several channels would cost more than everything else that wait does.
@@ -187,12 +187,12 @@ func (p pending) wait(ctx context.Context, leaderReplaced <-chan struct{}) (a re
 	<-p.doneOrLate
 	select {
 	case <-p.done:
-		return p.read(), nil
+		return p.read(), p.refusal
 	default:
 	}
 	select {
 	case <-p.done:
-		return p.read(), nil
+		return p.read(), p.refusal
 	case <-leaderReplaced:
 		return a, errLeaderChanged
 	case <-ctx.Done():

@@ -3,6 +3,7 @@ package forward
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -213,8 +214,9 @@ type batch struct {
 	// The peer takes it as proof that this node has not voted in a later term. A term that was looked up before a
 	// client's read began proves nothing for that read. So the terms are looked up when the call begins, after the last
 	// read has joined the batch.
-	terms  []uint64
-	answer []byte // nil if the call failed
+	terms   []uint64
+	answer  []byte // nil if the call failed
+	refusal error  // set if it failed because the peer was busy
 }
 
 func newRequestQueue(r *ReadIndex, peer string) *requestQueue {
@@ -267,6 +269,9 @@ func (b *requestQueue) run() {
 		response, err := b.calls.Call(ctx, b.peer, rpc.ReadIndex, payload)
 		if err == nil && len(response) == len(c.groups)*responseBytes {
 			c.answer = response
+		}
+		if errors.Is(err, rpc.ErrBusy) {
+			c.refusal = callError(err)
 		}
 		b.finish(c)
 	}

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -126,7 +127,7 @@ func (r *Remote) List(ctx context.Context, l List) (Listed, error) {
 
 // unanswered reports whether err means that a read-only request got no result and may be retried.
 func unanswered(err error) bool {
-	return errors.Is(err, group.ErrNoLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, group.ErrShutdown)
+	return group.MissedLeader(err) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, group.ErrShutdown)
 }
 
 // askLeader calls the ask function with the id of the group's leader. It retries after each error for which shouldRetry
@@ -249,19 +250,26 @@ func (r *Remote) find(refusedBy string) (leader string, err error) {
 	if refusedBy != "" && !slices.Contains(nodes, refusedBy) {
 		nodes = append(nodes, refusedBy)
 	}
-	answers := make(chan string, len(nodes))
+	answers := make(chan queryResult[string], len(nodes))
 	for _, node := range nodes {
 		go func() {
-			answer, _ := r.calls.Call(asking, node, rpc.Leader, proposeHead(r.id))
-			answers <- string(answer)
+			answer, err := r.calls.Call(asking, node, rpc.Leader, proposeHead(r.id))
+			answers <- queryResult[string]{string(answer), err}
 		}()
 	}
+	var busy error // of a replica that may know the leader
 	for range nodes {
-		if answer := <-answers; answer != "" {
-			if leader = answer; leader != refusedBy {
-				break
-			}
+		answer := <-answers
+		if errors.Is(answer.err, rpc.ErrBusy) {
+			busy = answer.err
 		}
+		leader = cmp.Or(answer.value, leader)
+		if leader != "" && leader != refusedBy {
+			break
+		}
+	}
+	if leader == "" && busy != nil {
+		return "", callError(busy)
 	}
 	if leader == "" {
 		return "", fmt.Errorf("%w: no replica of group %d knows one", group.ErrNoLeader, r.id)
