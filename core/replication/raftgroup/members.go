@@ -300,7 +300,11 @@ func (e *Engine) Promote(ctx context.Context, id string, agree func(context.Cont
 		return fmt.Errorf("node %s does not agree to vote: %w", id, err)
 	}
 	return e.change(ctx, func() raft.IndexFuture {
-		return e.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), learner.Index(), 0)
+		promotion := e.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(id), learner.Index(), 0)
+		// Raft sends the promotion before it counts the new voter, and discards an acknowledgement in between. A further entry gets
+		// another one. It must not wait for proposalSlot, whose holder may need that acknowledgement too.
+		go func() { _ = e.barrier() }()
+		return promotion
 	})
 }
 
