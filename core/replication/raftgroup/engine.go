@@ -340,6 +340,7 @@ func (e *Engine) start(config *raft.Config) (err error) {
 	transport := newCheckedTransport(o.Transport, config, e.votes)
 	transport.index, transport.resigned = o.index(), e.leadership.hasResigned
 	transport.memory, transport.closing, transport.pacer = o.Memory, e.closing, o.Pacer
+	transport.leader, transport.tail = e.leader, e.tail
 	transport.useLog(e.log)
 	transport.voteAnswered, transport.cannotSend = e.voteAnswered, e.cannotSend
 	newRaft := raft.NewRaft

@@ -254,6 +254,17 @@ func TestANewcomerThatFailedOnceDoesNotElectItself(t *testing.T) {
 	})
 }
 
+// refuseAndStop lets a refuse b's log or snapshot until b pauses long between its attempts, and then stops a.
+func (c *cluster) refuseAndStop(part string) {
+	if part == "snapshot" {
+		c.net.Bulk(func(_, _ string, _ io.Reader) io.Reader { return strings.NewReader("") })
+		defer c.net.Bulk(nil)
+		c.compact("b")
+	}
+	time.Sleep(time.Minute)
+	c.stop("a")
+}
+
 // A newcomer loses its disk before it has stored anything, and is removed. The leader's last attempt to fill it reaches the
 // next disk, to which no leader has named the end of its log.
 func TestARemovedNewcomerGetsNoPartOfTheGroupOnItsNextDisk(t *testing.T) {
@@ -269,11 +280,7 @@ func TestARemovedNewcomerGetsNoPartOfTheGroupOnItsNextDisk(t *testing.T) {
 				if err := b.AddLearner(t.Context(), "a"); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(time.Minute) // until b pauses long between its attempts
-				c.stop("a")
-				if part == "snapshot" {
-					c.compact("b")
-				}
+				c.refuseAndStop(part)
 				if err := b.Remove(t.Context(), "a"); err != nil {
 					t.Fatal(err)
 				}
@@ -314,11 +321,7 @@ func TestAReturningNewcomerLearnsTheEndOfTheLogBeforeItIsFilled(t *testing.T) {
 				if err := b.AddLearner(t.Context(), "a"); err != nil {
 					t.Fatal(err)
 				}
-				time.Sleep(time.Minute) // until b pauses long between its attempts
-				c.stop("a")
-				if part == "snapshot" {
-					c.compact("b")
-				}
+				c.refuseAndStop(part)
 				readded.Store(b.View().Last)
 				if err := errors.Join(b.Remove(t.Context(), "a"), b.AddLearner(t.Context(), "a")); err != nil {
 					t.Fatal(err)

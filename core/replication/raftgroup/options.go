@@ -173,12 +173,12 @@ func newLogger(to *slog.Logger) hclog.Logger {
 	})
 }
 
-// unreachablePeerMessages lists the messages that Raft logs while a node is unreachable. Each group repeats them on
-// every retry. They are demoted to debug level, because the transport logs the outage once.
-func unreachablePeerMessages() []string {
+// repeatedMessages lists the messages that Raft logs while a node is unreachable or cannot store entries. Each group
+// repeats them on every retry. They are demoted to debug level, because the transport or the journal logs the cause once.
+func repeatedMessages() []string {
 	return []string{"failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC",
 		"failed to make requestPreVote RPC", "failed to pipeline appendEntries", "failed to start pipeline replication",
-		"failed to send snapshot to", "failed to install snapshot", "unable to connect to"}
+		"failed to send snapshot to", "failed to install snapshot", "unable to connect to", "failed to append to logs"}
 }
 
 type lineWriter struct{ to *slog.Logger }
@@ -193,7 +193,7 @@ func (w lineWriter) Write(line []byte) (int, error) {
 	}
 	said := string(line)
 	level := slog.LevelWarn
-	if slices.ContainsFunc(unreachablePeerMessages(), func(t string) bool { return strings.Contains(said, t) }) {
+	if slices.ContainsFunc(repeatedMessages(), func(t string) bool { return strings.Contains(said, t) }) {
 		level = slog.LevelDebug
 	}
 	w.to.Log(context.Background(), level, said)

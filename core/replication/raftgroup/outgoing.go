@@ -39,6 +39,8 @@ var (
 // Third, it fails the AppendEntries requests of a leader that has resigned, heartbeats included (see Engine.Suspend).
 //
 // Fourth, it guards the requests that could fill an empty replica (see prepareFill).
+//
+// It also keeps replication going where Raft would wait for a timer (see follower and drivenPipeline).
 type checkedTransport struct {
 	raft.Transport
 	votes        *voteStore
@@ -48,7 +50,11 @@ type checkedTransport struct {
 	voteAnswered func(term uint64, took time.Duration) // may be nil
 	cannotSend   func(index uint64, cause error)       // see Engine.cannotSend
 
-	log     outlinedLog // zero if the transport loads entries itself
+	leader        *leaderTracker
+	commitTimeout time.Duration
+
+	tail    *tailLog
+	log     outlinedLog
 	memory  *Memory
 	pacer   *pacer.Pacer
 	closing context.Context
@@ -73,7 +79,7 @@ func newCheckedTransport(t Transport, config *raft.Config, votes *voteStore) *ch
 	}
 	_, preVotes := t.(raft.WithPreVote)
 	config.PreVoteDisabled = !preVotes
-	return &checkedTransport{Transport: t, votes: votes, resigned: func(uint64) bool { return false }}
+	return &checkedTransport{Transport: t, votes: votes, commitTimeout: config.CommitTimeout, resigned: func(uint64) bool { return false }}
 }
 
 // check returns an error if the request's entries may be invalid, because the log changed while Raft was reading them.
@@ -115,19 +121,19 @@ func (t *checkedTransport) prepareFill(id raft.ServerID, to raft.ServerAddress, 
 	if r == nil {
 		return nil
 	}
-	if err := t.mayFill(id, term); err != nil {
+	if err := t.mayReplicate(id, term); err != nil {
 		return err
 	}
 	end := &raft.AppendEntriesRequest{RPCHeader: header, Term: term, PrevLogEntry: r.LastIndex(), PrevLogTerm: term}
 	if err := t.Transport.AppendEntries(id, to, end, new(raft.AppendEntriesResponse)); err != nil {
 		return err
 	}
-	return t.mayFill(id, term) // the request may have waited for the node
+	return t.mayReplicate(id, term) // the request may have waited for the node
 }
 
-// mayFill returns an error unless this node leads in the given term, and the other is in the newest configuration. Raft's
+// mayReplicate returns an error unless this node leads in the given term, and the other is in the newest configuration. Raft's
 // replication goroutines outlive the leadership, and a former leader knows neither the members nor the end of the log.
-func (t *checkedTransport) mayFill(id raft.ServerID, term uint64) error {
+func (t *checkedTransport) mayReplicate(id raft.ServerID, term uint64) error {
 	switch r := t.sender.Load(); {
 	case r == nil:
 	case t.resigned(term):
@@ -140,10 +146,18 @@ func (t *checkedTransport) mayFill(id raft.ServerID, term uint64) error {
 	return nil
 }
 
-// AppendEntries implements raft.Transport.
-func (t *checkedTransport) AppendEntries(
-	id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
-) error {
+// entry returns an entry to send, or its outline.
+func (t *checkedTransport) entry(index uint64) (*raft.Log, error) {
+	entry := new(raft.Log)
+	err := t.tail.GetLog(index, entry)
+	if errors.Is(err, raft.ErrLogNotFound) || entry.Type == logPlaceholder {
+		return nil, errCompacted
+	}
+	return entry, err
+}
+
+// send checks a request, and sends it once.
+func (t *checkedTransport) send(id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 	if err := t.check(request); err != nil {
 		return err
 	}
@@ -152,8 +166,21 @@ func (t *checkedTransport) AppendEntries(
 			return err
 		}
 	}
-	err := t.Transport.AppendEntries(id, to, request, response)
-	// Lost responses and failed writes have the same effect, but seldom: the leader sends what the follower has already.
+	return t.Transport.AppendEntries(id, to, request, response)
+}
+
+// AppendEntries implements raft.Transport. It retries every failed request except a heartbeat, and may shorten it.
+func (t *checkedTransport) AppendEntries(
+	id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
+) (err error) {
+	if endOf(request).Index == 0 {
+		return t.send(id, to, request, response)
+	}
+	f := follower{t, id, to, request.RPCHeader, request.Term}
+	if !f.try(request, response) {
+		err = f.retry(t.closing, request, response)
+	}
+	// Lost responses have the same effect, but seldom: the leader sends what the follower has already.
 	if err == nil && response.Success && request.PrevLogEntry > 0 && buggify.Fail("raftgroup: the leader underestimates the log of a follower") {
 		response.Success, response.LastLog = false, 0
 	}
@@ -162,11 +189,14 @@ func (t *checkedTransport) AppendEntries(
 
 // AppendEntriesPipeline implements raft.Transport.
 func (t *checkedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
+	if t.sender.Load() == nil {
+		return nil, raft.ErrPipelineReplicationNotSupported // Raft asks again after its next request
+	}
 	p, err := t.Transport.AppendEntriesPipeline(id, to)
 	if err != nil {
 		return nil, err
 	}
-	return checkedPipeline{p, t}, nil
+	return newDrivenPipeline(follower{transport: t, id: id, address: to}, p.(Pipeline)), nil
 }
 
 // RequestVote implements raft.Transport. It fails while Raft's current term is not on disk, so that other nodes never
@@ -199,19 +229,4 @@ func (t *checkedTransport) Close() error {
 		return closer.Close()
 	}
 	return nil
-}
-
-// checkedPipeline wraps an AppendEntries pipeline, so that pipelined requests get the same check as other requests (see
-// checkedTransport.check).
-type checkedPipeline struct {
-	raft.AppendPipeline
-	transport *checkedTransport
-}
-
-// AppendEntries implements raft.AppendPipeline.
-func (p checkedPipeline) AppendEntries(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if err := p.transport.check(request); err != nil {
-		return nil, err
-	}
-	return p.AppendPipeline.AppendEntries(request, response)
 }

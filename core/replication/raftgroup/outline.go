@@ -89,15 +89,17 @@ type entryLoader interface {
 
 // useLog tells the transport where the data of outlines is.
 func (t *checkedTransport) useLog(l outlinedLog) {
+	t.log = l
 	if loader, ok := t.Transport.(entryLoader); ok {
 		loader.LoadEntries(l.size, l.load)
-	} else {
-		t.log = l
 	}
 }
 
 // loadAll replaces the outlines of a request by whole entries, unless the transport does that.
 func (t *checkedTransport) loadAll(request *raft.AppendEntriesRequest) (err error) {
+	if _, ok := t.Transport.(entryLoader); ok {
+		return nil
+	}
 	for i := 0; i < len(request.Entries) && err == nil; i++ {
 		request.Entries[i], err = t.log.load(request.Entries[i])
 	}

@@ -162,6 +162,7 @@ func (w *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, erro
 	}
 	if w.failed = err; err == nil {
 		w.check.committed(meta.ConfigurationIndex, meta.Configuration)
+		content = openSnapshot{content, sync.OnceValue(content.Close)}
 	}
 	return meta, content, err
 }

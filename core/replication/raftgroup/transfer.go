@@ -14,10 +14,13 @@ import (
 )
 
 // InstallSnapshot implements raft.Transport. It sends a local snapshot in its portable form.
+//
+// After a failure it waits until the follower responds, and reports a rejection. Raft then tries again without waiting for its commit
+// timeout, and its backoff does not grow while the follower is away.
 func (t *checkedTransport) InstallSnapshot(
 	id raft.ServerID, to raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
-	if err := t.mayFill(id, request.Term); err != nil {
+	if err := t.mayReplicate(id, request.Term); err != nil {
 		return err
 	}
 	var unreadable atomic.Bool
@@ -30,11 +33,32 @@ func (t *checkedTransport) InstallSnapshot(
 		}
 		return t.Transport.InstallSnapshot(id, to, request, response, content)
 	})
-	if err != nil && unreadable.Load() {
-		t.cannotSend(request.LastLogIndex, err)
+	if err == nil {
+		return nil
 	}
-	return err
+	if unreadable.Load() {
+		t.cannotSend(request.LastLogIndex, err)
+		return err
+	}
+	if content, ok := data.(openSnapshot); ok {
+		_ = content.Close() // a replaced snapshot must not keep its disk space meanwhile
+	}
+	f, probed := follower{t, id, to, request.RPCHeader, request.Term}, new(raft.AppendEntriesResponse)
+	if f.probe(t.closing, f.requestAfter(End{request.LastLogTerm, request.LastLogIndex}), probed) != nil {
+		return err
+	}
+	*response = raft.InstallSnapshotResponse{RPCHeader: probed.RPCHeader, Term: probed.Term}
+	return nil
 }
+
+// openSnapshot is the content of a snapshot. It may be closed more than once.
+type openSnapshot struct {
+	io.Reader
+	close func() error
+}
+
+// Close implements io.Closer.
+func (s openSnapshot) Close() error { return s.close() }
 
 // sendSnapshot calls send with the portable form of data. It sets unreadable if the snapshot or its index tables cannot be read.
 func (t *checkedTransport) sendSnapshot(

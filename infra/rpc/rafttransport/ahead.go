@@ -75,7 +75,7 @@ func (p *pipeline) pushAhead(entries []*raft.Log, commit uint64) *future {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.last
-	if p.err != nil || p.sending || p.ahead != nil || l.term != entries[0].Term || l.end.index+1 != entries[0].Index || p.congested() {
+	if p.err != nil || p.sending || p.ahead != nil || l.term != entries[0].Term || l.end.index+1 != entries[0].Index || p.congested(false) {
 		return nil
 	}
 	f := newFuture(p, &raft.AppendEntriesRequest{

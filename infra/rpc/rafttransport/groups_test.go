@@ -91,27 +91,27 @@ func TestAStuckGroupDoesNotDelayAnother(t *testing.T) {
 		one, two := pair(t)
 		two.Group(1)
 		followUntilTheEnd(t, two.Group(2))
-		var busy int
-		for range 3 { // pipelines of 32 each, for a queue of 64
+		for _, requests := range []uint64{32, 32, 1} { // pipelines, for a queue of 64
 			p, err := one.Group(1).AppendEntriesPipeline("2", "2")
 			if err != nil {
 				t.Fatal(err)
 			}
-			for i := range uint64(32) {
+			for i := range requests {
 				if _, err := p.AppendEntries(entries("1", i+2), new(raft.AppendEntriesResponse)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			synctest.Wait()
-			for range len(p.Consumer()) {
-				if err := (<-p.Consumer()).Error(); !errors.Is(err, transport.ErrBusy) || !errors.Is(err, transport.ErrUnreachable) {
-					t.Error(err)
-				}
-				busy++
+			if requests > 1 {
+				continue
+			}
+			_, err = p.AppendEntries(entries("1", 3), new(raft.AppendEntriesResponse))
+			if !errors.Is(err, transport.ErrBusy) || !errors.Is(err, transport.ErrUnreachable) || len(p.Consumer()) > 0 {
+				t.Errorf("after a refusal: %v, and %d answers for Raft", err, len(p.Consumer()))
 			}
 		}
-		if busy != 32 {
-			t.Errorf("%d requests refused", busy)
+		if queued := len(two.Group(1).Consumer()); queued != 64 {
+			t.Errorf("%d requests are queued", queued)
 		}
 		var resp raft.AppendEntriesResponse
 		if err := one.Group(2).AppendEntries("2", "2", entries("1", 9), &resp); err != nil || resp.LastLog != 8 {

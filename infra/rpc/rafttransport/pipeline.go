@@ -17,9 +17,8 @@ import (
 // pipeline sends AppendEntries to one follower without waiting for each answer, on one
 // connection. Raft consumes the answers, as futures, in the order of the requests.
 //
-// Raft counts each future that it consumes as a contact with the follower. So a request whose
-// answer was lost is not consumed: its future ends with an error, and so does the next
-// AppendEntries.
+// Raft counts each future that it consumes as a contact with the follower. So a request that
+// has failed is not consumed, but ends the pipeline. It implements raftgroup.Pipeline.
 type pipeline struct {
 	g     *Group
 	c     *transport.Conn
@@ -41,19 +40,46 @@ type pipeline struct {
 	sending bool    // Raft's last request is not in the outbox yet
 	ahead   *future // in queue, and not yet asked for by Raft
 
+	delivered position // of the last entry whose acknowledgement went to out
+	rejected  bool     // a rejection went to out, so Raft consumes no more
+
 	accepted followerState // according to the last answer; zero if unknown
 	skipped  int           // requests that were skipped in a row
 }
 
-func newPipeline(g *Group, c *transport.Conn) *pipeline {
+// openPipeline returns a pipeline whose Consumer is out.
+func (g *Group) openPipeline(peer string, out chan raft.AppendFuture) (raft.AppendPipeline, error) {
+	c, err := g.t.links.Conn(peer)
+	if err != nil {
+		return nil, err
+	}
 	p := &pipeline{
 		g: g, c: c, from: []byte(c.Peer().Node), slots: make(chan struct{}, maxInflight),
-		out: make(chan raft.AppendFuture, maxInflight), answered: make(chan struct{}, 1),
+		out: out, answered: make(chan struct{}, 1),
 	}
 	p.active, p.cancel = context.WithCancel(context.Background())
 	p.ended = p.active.Done()
 	g.addPipeline(p)
-	return p
+	if err := g.quitting(); err != nil { // after addPipeline, so that Quit misses no pipeline
+		p.end(err)
+		return nil, err
+	}
+	return p, nil
+}
+
+// Reopen returns another pipeline to the same follower, with the same Consumer.
+func (p *pipeline) Reopen() (raft.AppendPipeline, error) {
+	return p.g.openPipeline(string(p.from), p.out)
+}
+
+// AfterEnd calls f in a new goroutine once the pipeline has failed or is closed.
+func (p *pipeline) AfterEnd(f func()) { context.AfterFunc(p.active, f) }
+
+// Delivered returns the last entry whose acknowledgement went to the Consumer, or zeros, and whether a rejection went there.
+func (p *pipeline) Delivered() (term, index uint64, rejected bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.delivered.term, p.delivered.index, p.rejected
 }
 
 // AppendEntries implements raft.AppendPipeline. It waits while too many requests have no
@@ -66,7 +92,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	if f := p.adopt(args); f != nil {
 		return f, nil
 	}
-	p.awaitWindow()
+	p.awaitWindow(isBacklog(args))
 	select {
 	case p.slots <- struct{}{}:
 	case <-p.ended:
@@ -132,6 +158,10 @@ func (p *pipeline) Close() error {
 func (p *pipeline) end(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.endLocked(err)
+}
+
+func (p *pipeline) endLocked(err error) {
 	if p.err != nil {
 		return
 	}

@@ -78,16 +78,7 @@ func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, args
 
 // AppendEntriesPipeline implements raft.Transport.
 func (g *Group) AppendEntriesPipeline(_ raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	c, err := g.t.links.Conn(string(target))
-	if err != nil {
-		return nil, err
-	}
-	p := newPipeline(g, c)
-	if err := g.quitting(); err != nil { // after newPipeline, so that Quit misses no pipeline
-		p.end(err)
-		return nil, err
-	}
-	return p, nil
+	return g.openPipeline(string(target), make(chan raft.AppendFuture, maxInflight))
 }
 
 func (g *Group) callPeer(target raft.ServerAddress, k wire.Kind, args, resp any) error {
@@ -204,7 +195,7 @@ func (g *Group) fitting(entries []*raft.Log) []*raft.Log {
 // absent holds the requests for entries that wait for a peer to connect: for each peer one,
 // the newest.
 //
-// After a request that failed, Raft pauses for up to ten seconds, and nothing ends the pause.
+// A failed request is followed by a pause.
 // So a request does not fail because the peer is not connected. It waits, and the peer gets
 // its entries as soon as it is back.
 type absent struct {

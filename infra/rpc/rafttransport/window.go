@@ -3,12 +3,15 @@ package rafttransport
 import (
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"ursula/core/base/dirty"
 )
 
 // A follower syncs once for each request, and handles votes in the same queue. With a full pipeline, one whose syncs take
 // 300 ms would answer a vote after 10 s. So a follower that takes longer than lateAnswer gets only lateInflight requests at
-// a time, and Raft puts more entries into each.
+// a time, and Raft puts more entries into each. A backlog is sent in the same way, or it would fill the pipeline before
+// the first answer.
 const (
 	lateAnswer   = 100 * time.Millisecond
 	lateInflight = 2
@@ -23,8 +26,13 @@ func (g *Group) noteAnswer(peer string, took time.Duration) {
 	}
 }
 
+// isBacklog reports whether a request has entries that were committed without its recipient.
+func isBacklog(r *raft.AppendEntriesRequest) bool {
+	return len(r.Entries) > 0 && r.Entries[0].Index <= r.LeaderCommitIndex
+}
+
 // congested reports whether the next request must wait for an answer. mu is held.
-func (p *pipeline) congested() bool {
+func (p *pipeline) congested(backlog bool) bool {
 	unanswered, oldest := 0, time.Time{}
 	for _, f := range p.queue {
 		if f.ready {
@@ -38,14 +46,14 @@ func (p *pipeline) congested() bool {
 		return false
 	}
 	_, late := p.g.late.Load(p.c.Peer().Node)
-	return late || time.Since(oldest) > lateAnswer
+	return backlog || late || time.Since(oldest) > lateAnswer
 }
 
 // awaitWindow returns once the pipeline is not congested, or has ended.
-func (p *pipeline) awaitWindow() {
+func (p *pipeline) awaitWindow(backlog bool) {
 	for {
 		p.mu.Lock()
-		congested := p.congested()
+		congested := p.congested(backlog)
 		p.mu.Unlock()
 		if !congested {
 			return
