@@ -62,6 +62,9 @@ func simulate(c *Cluster) error {
 	if err := l.tenant.outliveDamage(ending); err != nil {
 		return err
 	}
+	if err := l.checkConvergence(); err != nil {
+		return err
+	}
 	return op.finish(ending)
 }
 
