@@ -166,6 +166,7 @@ part_reference() {
 go_benchmark() { URSULA_TEST_BINARY=$binary go test "./$1" -run '^$' -bench "$2" -benchtime "${3:-1x}" -timeout 0; }
 part_hostile() { go_benchmark integration/hostile GoodClients; }
 part_awareness() { go_benchmark integration/cluster CursorMoves; }
+part_catch_up() { go_benchmark integration/cluster 'CatchUp$' 3x; }
 part_sick() { go_benchmark integration/cluster SickNode; }
 part_follow() { go_benchmark integration/lifecycle Follow; }
 
