@@ -2,7 +2,7 @@
 package release
 
 // next is the release that this source leads to. The Makefile reads it.
-const next = "0.6.0"
+const next = "0.7.0"
 
 // version is set by the linker: see VERSION in the Makefile.
 var version = next + "-dev"
