@@ -89,3 +89,25 @@ func awaitConditional(t *testing.T, node *Node, want int) {
 		return err
 	})
 }
+
+// TestAClusterReturnsToTheSixthRelease upgrades all members and rolls them back, which works because the formats are the same.
+func TestAClusterReturnsToTheSixthRelease(t *testing.T) {
+	harness.Parallel(t)
+	release := harness.Release(t, harness.SixthRelease)
+	c := Start(t, Config{Args: smallFlags(), Binary: release})
+	writers := scribes(t, c, 4, 100)
+	for _, program := range []string{os.Getenv(harness.BinaryVar), release} {
+		for _, node := range c.Nodes() {
+			node.Kill()
+			node.WithBinary(program)
+			node.Restart()
+			node.AwaitReady()
+			measure(t, writers, 3)
+		}
+		awaitVerdict(t, c.Node(1), "\nhealthy\n")
+	}
+	for _, w := range writers {
+		w.require(t, c)
+	}
+	requireEqualReplicas(t, c)
+}

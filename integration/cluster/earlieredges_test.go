@@ -17,7 +17,8 @@ import (
 func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 	harness.Parallel(t)
 	releases := []struct{ bucket, program string }{
-		{"/this", ""}, {"/v0-5", harness.Release(t, harness.FifthRelease)}, {"/v0-4", harness.Release(t, harness.FourthRelease)},
+		{"/this", ""}, {"/v0-6", harness.Release(t, harness.SixthRelease)},
+		{"/v0-5", harness.Release(t, harness.FifthRelease)}, {"/v0-4", harness.Release(t, harness.FourthRelease)},
 		{"/v0-3", harness.Release(t, harness.ThirdRelease)}, {"/v0-2", harness.Release(t, harness.SecondRelease)},
 	}
 	c := Start(t, Config{

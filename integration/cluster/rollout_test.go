@@ -21,6 +21,7 @@ func TestARollingUpgradeUnderLoad(t *testing.T) {
 	t.Parallel()
 	t.Run("0.3", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.ThirdRelease)) })
 	t.Run("0.4", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.FourthRelease)) })
+	t.Run("0.5", func(t *testing.T) { rollUnderLoad(t, harness.Release(t, harness.FifthRelease)) })
 	t.Run("last release", func(t *testing.T) { rollUnderLoad(t, harness.Earlier(t)) })
 }
 

@@ -7,8 +7,8 @@
 //	answers.json  what that node answered to reads of everything it had
 //
 // From release 0.4 on, an archive also has folds, identities, the roots and subscriptions of buckets, marks of finished
-// streams, and the checkpoints of `ursula stream copy`. From 0.5 on, it has a link that has skipped trimmed bytes. What the SDK
-// has stored is in edge/sdk/test/fixtures.
+// streams, and the checkpoints of `ursula stream copy`. From 0.5 on, it has a link that has skipped trimmed bytes, and from 0.6 on,
+// the records of the worker extension. What the SDK has stored is in edge/sdk/test/fixtures.
 //
 // testdata/migrated has the same for release 0.1, without bucket/. Its directory is migrated at the first start.
 //

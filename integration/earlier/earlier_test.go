@@ -115,6 +115,8 @@ func goOn(t *testing.T, config harness.Config, want []answer) {
 			continue
 		case strings.HasSuffix(path, skippedSuffix):
 			requireWork(t, client, path, skippedBytes)
+		case strings.HasSuffix(path, attemptedSuffix):
+			writer{t: t, client: client}.requireAttempted(path)
 		case strings.Contains(path, subscriptions):
 			requireWork(t, client, path, "work/1")
 		}

@@ -3,7 +3,9 @@ package earlier
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
+	"path"
 	"strings"
 
 	"ursula/integration/wire"
@@ -34,7 +36,7 @@ func (w writer) featurePaths() []string {
 	return []string{
 		folded + "rows", trimmed + "rows", trimmed + "fork", apps + "log", apps + "doc", apps + "__ds/snapshot/doc",
 		jobs + "work/1/of/many", jobs + subscriptions + "workers", jobs + "__ds/jwks.json",
-		w.folder + "identified", w.subscription() + finishedSuffix, w.subscription() + skippedSuffix,
+		w.folder + "identified", w.subscription() + finishedSuffix, w.subscription() + skippedSuffix, w.subscription() + attemptedSuffix,
 	}
 }
 
@@ -51,6 +53,7 @@ func (w writer) fillFeatures() {
 	w.awaitLink(jobs.folder+subscriptions+"workers", "work/1")
 	w.finish()
 	w.skip()
+	w.attempt()
 }
 
 // rows returns State messages that overwrite five rows again and again.
@@ -115,17 +118,23 @@ type claim struct {
 	Generation int    `json:"generation"`
 	Token      string `json:"token"`
 	Streams    []struct {
-		Path       string `json:"path"`
-		Tail       string `json:"tail_offset"`
-		HasPending bool   `json:"has_pending"`
+		Path       string          `json:"path"`
+		Tail       string          `json:"tail_offset"`
+		HasPending bool            `json:"has_pending"`
+		Attempt    json.RawMessage `json:"attempt"`
 	} `json:"streams"`
 }
 
 // claim waits until a subscription has work.
-func (w writer) claim(subscription string) (c claim) {
+func (w writer) claim(subscription string) claim {
+	w.t.Helper()
+	return w.claimWith(subscription, `{"worker":"w"}`)
+}
+
+func (w writer) claimWith(subscription, request string) (c claim) {
 	w.t.Helper()
 	await(w.t, func() bool {
-		reply, err := w.client.Append(w.t.Context(), subscription+"/claim", []byte(`{"worker":"w"}`), jsonType)
+		reply, err := w.client.Append(w.t.Context(), subscription+"/claim", []byte(request), jsonType)
 		return err == nil && reply.OK() && json.Unmarshal(reply.Body, &c) == nil
 	})
 	return c
@@ -190,4 +199,44 @@ func (w writer) skip() {
 	w.must(w.client.Append(w.t.Context(), subscription+"/release", fmt.Appendf(nil, `{"wake_id":%q,"generation":%d}`, c.WakeID, c.Generation),
 		jsonType, wire.Field{Name: "Authorization", Value: "Bearer " + c.Token}))
 	w.awaitLink(subscription, skippedBytes)
+}
+
+const (
+	attemptedSuffix = "-attempted"
+	failedAttempt   = `"count":3,"crashes":1,"error":"no luck"`
+)
+
+// attempt leaves what the worker extension stores from release 0.6 on: an acknowledged close, a pending one, a failed
+// attempt, and a lease of the worker's own length. That lease is still held in the archive, and expires soon afterwards.
+func (w writer) attempt() {
+	w.t.Helper()
+	subscription, jobs := w.subscription()+attemptedSuffix, w.folder+"tried/"
+	w.must(w.client.Create(w.t.Context(), subscription,
+		fmt.Appendf(nil, `{"type":"pull-wake","pattern":"%s*","wake_stream":"%swakes"}`, jobs, w.folder), jsonType))
+	end := w.create("tried/handled", "x", wire.Closing()).Next()
+	tail := w.create("tried/unhandled", "x", wire.Closing()).Next()
+	start := w.create("tried/failed", "").Next()
+	w.append("tried/failed", "x")
+	w.awaitLink(subscription, `"backlog":{"streams":3,`)
+	c := w.claimWith(subscription, `{"worker":"w","lease_ttl_ms":20000,"report_closes":true}`)
+	report := fmt.Appendf(nil, `{"wake_id":%q,"generation":%d,"list":true,
+		"acks":[{"stream":%q,"offset":%q,"closed":true},{"stream":%q,"offset":%q}],
+		"attempts":[{"stream":%q,"offset":%q,%s}]}`,
+		c.WakeID, c.Generation, jobs+"handled", end, jobs+"unhandled", tail, jobs+"failed", start, failedAttempt)
+	w.must(w.client.Append(w.t.Context(), subscription+"/ack", report, jsonType, wire.Field{Name: "Authorization", Value: "Bearer " + c.Token}))
+	w.awaitLink(subscription, failedAttempt)
+}
+
+// requireAttempted claims the work that attempt has left.
+func (w writer) requireAttempted(subscription string) {
+	w.t.Helper()
+	attempts := make(map[string]string)
+	for _, s := range w.claimWith(subscription, `{"worker":"w","report_closes":true}`).Streams {
+		if s.HasPending {
+			attempts[path.Base(s.Path)] = string(s.Attempt)
+		}
+	}
+	if want := map[string]string{"failed": "{" + failedAttempt + "}", "unhandled": ""}; !maps.Equal(attempts, want) {
+		w.t.Errorf("%s has the work and attempts %q, want %q", subscription, attempts, want)
+	}
 }

@@ -98,10 +98,12 @@ const (
 	ThirdRelease = "fb655188e088bc36d3e8fea1054bfa686005e74f"
 	// FourthRelease is 0.4.
 	FourthRelease = "eebbbd830b251fd33d62a77f3d8b1f9c4cae8936"
-	// FifthRelease is 0.5.
+	// FifthRelease is 0.5, the last without the worker extension and compression between servers.
 	FifthRelease = "c029595b0aeaa01501991765c1da61cc425d33fb"
+	// SixthRelease is 0.6.
+	SixthRelease = "bf41286a296c77fd30331a42e426437cbf59da3e"
 	// LastRelease moves with each release. A test that needs a release without some feature names that release instead.
-	LastRelease = FifthRelease
+	LastRelease = SixthRelease
 )
 
 // Released describes a release.
@@ -114,6 +116,7 @@ type Released struct {
 func Releases() []Released {
 	return []Released{
 		{"0.1", FirstRelease, 0}, {"0.2", SecondRelease, 1}, {"0.3", ThirdRelease, 2}, {"0.4", FourthRelease, 4}, {"0.5", FifthRelease, 5},
+		{"0.6", SixthRelease, 6},
 	}
 }
 

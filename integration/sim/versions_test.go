@@ -59,7 +59,7 @@ func (o *operator) restartAs(s *Server, version uint64) (bool, error) {
 	pick(o.random, s.Stop, s.Kill)()
 	defer s.Start()
 	raised, err := isRaised(s)
-	if err != nil || version != 0 && raised {
+	if err != nil || version != 0 && version < feature.Newest && raised {
 		return false, err
 	}
 	o.Logf("operator: %s supports the feature version %d (0: that of this build)", s, version)
