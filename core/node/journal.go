@@ -348,7 +348,7 @@ func (l groupLog) Shrink(ctx context.Context) error {
 	case l.replica == nil:
 		return nil
 	case l.journal.groups.Clustered():
-		return l.replica.Engine.Compact(ctx)
+		return l.replica.Raft.ShrinkToTrailing(ctx)
 	}
 	return l.replica.Raft.Shrink(ctx)
 }

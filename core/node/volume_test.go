@@ -365,3 +365,35 @@ func TestAFullMemberServesItsHistoryWhileItsLeaderCannotCommit(t *testing.T) {
 		c.start(third)
 	})
 }
+
+// The entries that a member keeps after its snapshots fill several segments. Its disk has room to copy them, and stays full.
+func TestAnIdleMemberOnAFullDiskStopsWriting(t *testing.T) {
+	onTrio(t, func(c *trio) { c.tune = func(o *Options) { o.JournalBytes = 8 << 20 } }, func(t *testing.T, c *trio) {
+		mustCreate(t, c.peers[0].Node, creation("v1/a", octets))
+		leader, followers := c.leads("v1/a")
+		full, content := followers[0], ""
+		logs := full.journal.logs
+		for i := 0; !logs.Short(); i++ {
+			if _, live := logs.Held(); live > 400<<10 {
+				full.disk.SetFree(live + full.options.SegmentBytes)
+			}
+			data := filler(i, 8000)
+			mustAppend(t, leader.Node, addition("v1/a", octets, data))
+			content += string(data)
+			synctest.Wait()
+		}
+		time.Sleep(time.Minute)
+		_, before := logs.Written()
+		files := full.disk.Count(faultfs.OpCreate)
+		time.Sleep(time.Minute)
+		if !logs.Short() {
+			t.Error("the disk is no longer full")
+		}
+		if _, after := logs.Written(); after > before || full.disk.Count(faultfs.OpCreate) > files {
+			t.Errorf("in an idle minute, it copied %d bytes and created %d files", after-before, full.disk.Count(faultfs.OpCreate)-files)
+		}
+		full.disk.SetFree(-1)
+		mustAppend(t, leader.Node, addition("v1/a", octets, []byte("more")))
+		c.wantContent("v1/a", content+"more")
+	})
+}

@@ -177,22 +177,28 @@ func (e *Engine) Term() uint64 { return e.leadership.term() }
 func (e *Engine) Compact(ctx context.Context) error { return e.snapshot(ctx, e.trailing()) }
 
 // Shrink is like Compact, but for use when the disk is full. It keeps as little of the log as possible, even though a
-// lagging follower will then need a snapshot. It does nothing if the newest snapshot covers all commands and the log is
-// already minimal.
-func (e *Engine) Shrink(ctx context.Context) error {
-	if done, err := e.shrunk(); done || err != nil {
+// lagging follower will then need a snapshot. It does nothing if the newest snapshot covers all commands, keeps no replaced
+// index table, and the log is already minimal.
+func (e *Engine) Shrink(ctx context.Context) error { return e.shrinkTo(ctx, 1) }
+
+// ShrinkToTrailing is like Shrink, but keeps the entries that Compact keeps.
+func (e *Engine) ShrinkToTrailing(ctx context.Context) error { return e.shrinkTo(ctx, e.trailing()) }
+
+func (e *Engine) shrinkTo(ctx context.Context, keepEntries uint64) error {
+	if done, err := e.shrunk(keepEntries); done || err != nil {
 		return err
 	}
-	return e.snapshot(ctx, 1)
+	return e.snapshot(ctx, keepEntries)
 }
 
-func (e *Engine) shrunk() (bool, error) {
+func (e *Engine) shrunk(keepEntries uint64) (bool, error) {
 	newest, err := e.options.Snapshots.List()
 	if err != nil || len(newest) == 0 {
 		return false, err
 	}
 	first, err := e.options.Logs.FirstIndex()
-	return newest[0].Index >= e.progress.get() && (first == 0 || first >= newest[0].Index), err
+	short := first == 0 || first >= newest[0].Index || first+keepEntries > e.raft.LastIndex()
+	return newest[0].Index >= e.progress.get() && short && e.Replaced() == 0, err
 }
 
 // compactMemoryLog takes a snapshot whenever an in-memory log exceeds its size limit, until the engine closes.

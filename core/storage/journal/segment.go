@@ -46,6 +46,7 @@ type segment struct {
 	size    int64 // on disk
 	records int64 // not released yet
 	live    int64 // bytes of those records
+	garbage int64 // bytes of released records
 	closed  bool  // takes no more frames
 	end     int64 // of the seal, once closed
 	readers int
@@ -171,7 +172,9 @@ func (r *registry) obsolete(positions []Position) (emptied bool) {
 			continue
 		}
 		s.records--
-		s.live -= int64(padded(int(p.Length)))
+		size := int64(padded(int(p.Length)))
+		s.live -= size
+		s.garbage += size
 		emptied = emptied || s.closed && s.records == 0
 	}
 	return emptied

@@ -18,6 +18,7 @@ type SegmentInfo struct {
 	Shard      int    // which writer of that generation
 	Bytes      int64  // on disk
 	Live       int64  // bytes of records that are not released yet
+	Released   int64  // bytes of the other records
 	Closed     bool   // takes no more records
 }
 
@@ -31,7 +32,7 @@ func (j *Journal) Segments() []SegmentInfo {
 	for _, s := range j.registry.sorted() {
 		infos = append(infos, SegmentInfo{
 			Number: s.number, Generation: s.generation, Shard: int(s.shard),
-			Bytes: s.size, Live: s.live, Closed: s.closed,
+			Bytes: s.size, Live: s.live, Released: s.garbage, Closed: s.closed,
 		})
 	}
 	return infos

@@ -94,6 +94,8 @@ const (
 	maxLead = 3.0 / 8
 	// maxLive is the largest share of old segments that may be live when the log of a stalled group is moved out of them.
 	maxLive = 3.0 / 4
+	// maxCopyCost is how many live bytes of a segment are worth copying to free one byte of a full disk.
+	maxCopyCost = 16
 )
 
 // NewCompactor returns a compactor without groups that keeps the segments that
@@ -210,23 +212,32 @@ func (c *Compactor) mayMove(files Files) bool {
 // It asks all groups: one may lack the room for its snapshot where another has it.
 func (c *Compactor) shrink(ctx context.Context, files Files) error {
 	begin, errs := time.Now(), []error(nil)
+	var shrunk []Group
 	for _, g := range c.all() {
 		if err := g.Shrink(ctx); err != nil {
 			errs = append(errs, c.snapshotFailed(g, err))
 		} else {
-			errs = append(errs, c.move(g, newest(files)))
+			shrunk = append(shrunk, g)
 		}
 	}
-	errs = append(errs, c.moveStalled(ctx, files, newest(files)))
+	horizon := garbageHorizon(files.Segments())
+	for _, g := range shrunk {
+		errs = append(errs, c.move(g, horizon))
+	}
+	errs = append(errs, c.moveStalled(ctx, files, horizon))
 	c.rest = time.Now().Add(max(shrinkShare*time.Since(begin), shortestRest))
 	return errors.Join(errs...)
 }
 
-func newest(files Files) (number uint64) {
-	for _, s := range files.Segments() {
-		number = max(number, s.Number)
+// garbageHorizon returns the number after that of the last closed segment whose released records are worth a copy of its live
+// ones, or 0 if there is none. Segments that hold only copies have no such records, so copying ends although the disk stays full.
+func garbageHorizon(segments []journal.SegmentInfo) uint64 {
+	for _, s := range slices.Backward(segments) {
+		if s.Closed && s.Released*maxCopyCost > s.Live {
+			return s.Number + 1
+		}
 	}
-	return number
+	return 0
 }
 
 // horizonAt returns the number of the first segment that may stay, or 0 if all may. Earlier segments exceed the limit.

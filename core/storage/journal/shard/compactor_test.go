@@ -173,11 +173,11 @@ func TestAFullDiskMakesEveryGroupShrink(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		c, files := newCompactor(groups...), newJournal(2)
-		files.short = true
+		files.short, files.segments[0].Released = true, 6
 		if err := c.compact(t.Context(), files); !errors.Is(err, full) {
 			t.Errorf("compact: %v", err)
 		}
-		want := []string{"snapshot 2", "move 2 before 2", "snapshot 3", "move 3 before 2", "move 1 before 2"}
+		want := []string{"snapshot 2", "snapshot 3", "move 2 before 2", "move 3 before 2", "move 1 before 2"}
 		if !slices.Equal(actions, want) {
 			t.Errorf("actions are %q, want %q", actions, want)
 		}

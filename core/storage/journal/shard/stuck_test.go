@@ -124,3 +124,21 @@ func TestCompactionResumesSoonAfterCopiesThatDidNotHelp(t *testing.T) {
 		t.Errorf("compact: %v, %d segments are left, want at most %d", err, len(files.segments), segments)
 	}
 }
+
+func newest(files Files) (number uint64) {
+	for _, s := range files.Segments() {
+		number = max(number, s.Number)
+	}
+	return number
+}
+
+func TestCopyingEndsOnADiskThatStaysFull(t *testing.T) {
+	files := newJournal(4)
+	files.segments[1].Released, files.segments[3].Released = 5, 5 // the last one is open
+	c := newCompactor(&trailing{id: 1, files: files, live: map[uint64]int64{1: 10, 2: 5, 3: 10, 4: 5}})
+	for round, want := range []int64{15, 30, 30, 30} {
+		if err := c.shrink(t.Context(), files); err != nil || files.copied != want {
+			t.Fatalf("round %d: %d bytes are copied, want %d: %v", round, files.copied, want, err)
+		}
+	}
+}
