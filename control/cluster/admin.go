@@ -40,7 +40,7 @@ func (m *Member) Admin(n *node.Node) Admin {
 func (a Admin) Status() placement.Status {
 	s := a.reconciler.Status()
 	if m, _ := s.Member(a.self.Node); m.State == membership.Leaving && a.removed() {
-		s.Members = slices.DeleteFunc(s.Members, func(m placement.MemberStatus) bool { return m.ID == a.self.Node })
+		s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m placement.MemberStatus) bool { return m.ID == a.self.Node })
 	}
 	return s
 }
