@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/control/admin"
 	"ursula/integration/wire"
 )
 
@@ -75,6 +76,54 @@ func TestAServerThatCannotServeLetsItsReadersGo(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestARemovedNodeIsUnreadyAtOnce removes one of four nodes that have all groups, and one of five that share them.
+func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
+	for nodes, store := range map[int]string{4: "", 5: StoreURL} {
+		t.Run(fmt.Sprint(nodes, "Nodes"), func(t *testing.T) {
+			p := patientPlan()
+			p.Nodes, p.Edges, p.Config.Cold.Store.URL = nodes, 0, store
+			play(t, p, func(s *scene) {
+				s.write(1)
+				s.must(s.AwaitHealthy())
+				time.Sleep(dismissLimit) // a slow start may have had a round of dismissal
+				stays, removed := s.Nodes()[0], s.Nodes()[nodes-1]
+				kept, dismissed := s.listen(stays), s.listen(removed)
+				list, err := s.Admin(stays).Remove(context.Background(), removed.ID)
+				s.must(err)
+				s.must(s.Await(admin.Left(removed.ID, list), stays))
+				s.by(time.Now().Add(time.Second), func() error { return s.probe("/readyz", 503, "not ready: the other members refuse", removed) })
+				s.must(s.probe("/readyz", 200, "ready", s.others(removed)...))
+				time.Sleep(dismissLimit)
+				s.must(errors.Join(kept.expect(true), dismissed.expect(false)))
+			})
+		})
+	}
+}
+
+// TestANodeThatNeverGetsReadySendsItsClientsAway starts a node without its majority.
+func TestANodeThatNeverGetsReadySendsItsClientsAway(t *testing.T) {
+	play(t, patientPlan(), func(s *scene) {
+		s.write(1)
+		for _, n := range s.Nodes() {
+			n.Kill()
+		}
+		node := s.Nodes()[0]
+		node.Start()
+		client := s.Client()
+		s.await(func() error {
+			response, err := client.Get(node.URL() + "/")
+			if err != nil {
+				return err
+			}
+			defer response.Body.Close()
+			if _, err = io.Copy(io.Discard, response.Body); err == nil && !response.Close {
+				err = errors.New("the node keeps the connection")
+			}
+			return err
+		})
+	})
 }
 
 // TestAnEdgeWithAStoreKeepsItsReaders kills all nodes. The store stands in for them for a minute.
@@ -150,7 +199,10 @@ type liveReads struct {
 
 func liveTargets(s *scene) []string {
 	stream := s.writers[0].stream
-	return []string{stream + "?offset=now&live=sse", stream + "?offset=now&live=long-poll", "__ds/streams?live=sse"}
+	return []string{
+		stream + "?offset=now&live=sse", stream + "?offset=now&live=long-poll", "__ds/streams?live=sse",
+		stream + "?awareness=default&offset=now&live=sse", stream + "?awareness=default&offset=now&live=long-poll",
+	}
 }
 
 // listen begins live reads, and returns once they wait.

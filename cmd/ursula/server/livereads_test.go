@@ -1,16 +1,21 @@
 package server
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/httpapi/access/tokenfile"
+	edgeserver "ursula/edge/server"
 	"ursula/integration/harness"
 	"ursula/integration/scenario"
 )
@@ -87,6 +92,53 @@ func TestRevocationsEndLiveReadsEverywhere(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// The process outlives these servers, as that of an edge does when its cluster is restored.
+func TestAServerThatFailsEndsItsLiveReads(t *testing.T) {
+	t.Parallel()
+	member := nodeAndEdge(t, config.Default().Access)[:1]
+	for cause, c := range map[error]config.Config{errors.New("the disk has failed"): plain(t), edgeserver.SuccessorError{}: edgeOf(member)} {
+		c.LongPollTimeout, c.SSERotate = time.Hour, time.Hour
+		s := running{Server: newTestServer(c, slog.New(slog.DiscardHandler))}
+		greeted, ended := make(greeting, 1), make(chan error, 1)
+		go func() { ended <- s.run(context.Background(), greeted) }()
+		select {
+		case s.url = <-greeted:
+		case err := <-ended:
+			t.Fatal(err)
+		}
+		if reply, err := clientOf(s).Create(t.Context(), "a", nil); err != nil || !reply.OK() {
+			t.Fatal(reply, err)
+		}
+		reads := []struct{ method, target, body string }{
+			{"GET", "a?offset=now&live=sse", ""}, {"GET", "a?awareness=default&offset=now&live=sse", ""},
+			{"GET", "a?offset=now&live=long-poll", ""}, {"GET", "a?awareness=default&offset=now&live=long-poll", ""},
+			{"GET", "__ds/streams?live=sse", ""}, {"POST", "__ds/streams?live=sse", `{"streams":[{"stream_id":"a"}]}`},
+		}
+		var readers sync.WaitGroup
+		for version := 1; version <= 2; version++ {
+			client := clientOfVersion(t, version)
+			for _, read := range reads {
+				r := s.request(t, read.method, s.url+read.target, read.body)
+				r.Header.Set("Content-Type", "application/json")
+				readers.Go(func() { _ = readToEnd(client, r) }) // it may be cut off
+			}
+		}
+		awaitReaders := func(want int) {
+			await(t, func() (bool, string) {
+				got := s.handler.LiveReaders()
+				return got == want, fmt.Sprintf("%v: %d live readers, want %d", cause, got, want)
+			})
+		}
+		awaitReaders(2 * len(reads))
+		s.fail(cause)
+		if err := <-ended; !errors.Is(err, cause) || !s.state.Stopping() {
+			t.Errorf("%v: it ended with %v; stopping: %t", cause, err, s.state.Stopping())
+		}
+		awaitReaders(0)
+		readers.Wait()
 	}
 }
 

@@ -6,6 +6,7 @@
 // A server opens its admin port, its storage, subscriptions and its public port, and then becomes
 // ready. When it stops, readiness fails for the drain delay, new connections are refused, live reads are
 // closed cleanly, other requests finish, subscriptions stop, and storage closes after a final checkpoint.
+// A server that fails does not drain: readiness fails, and all connections and live reads end, before storage closes.
 // Whenever readiness fails, the server sends its clients away.
 package server
 
@@ -175,6 +176,7 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 		return err
 	}
 	go s.shedConnections(ctx)
+	go s.dismissWhileUnready(ctx)
 	ready := make(chan error, 1)
 	go func() { ready <- s.awaitReady(ctx) }()
 	select {
@@ -188,7 +190,6 @@ func (s *Server) run(ctx context.Context, out io.Writer) (err error) {
 	started()
 	if ctx.Err() == nil { // otherwise it was stopped before it could serve
 		s.state.SetReady()
-		go s.dismissWhileUnready(ctx)
 		s.greet(out, s.address)
 		s.log.Info("serving", "address", s.address, "engine", s.config.Engine,
 			"groups", s.node.Groups(), "synced", s.node.Durable())
@@ -280,7 +281,7 @@ func (s *Server) unserved() string {
 	case s.edge != nil:
 		return s.edge.Unready(s.node.Groups())
 	case s.cluster != nil:
-		return cmp.Or(s.watchdog.Unready(), s.cluster.Reconciler().Unserved())
+		return cmp.Or(s.watchdog.Unready(), s.cluster.Unready())
 	}
 	return s.watchdog.Unready()
 }
@@ -343,6 +344,7 @@ func (s *Server) close() error {
 	s.pacer.Hurry() // for good
 	if s.public != nil {
 		errs = append(errs, s.public.Close())
+		s.handler.DismissAll() // the port does not know the connections that SSE has taken over
 	}
 	if s.telemetry != nil {
 		errs = append(errs, s.telemetry.Close(context.Background()))

@@ -63,8 +63,11 @@ func (s *State) SetStopping() { s.stopping.Store(true) }
 // Stopping reports whether SetStopping was called.
 func (s *State) Stopping() bool { return s.stopping.Load() }
 
-// SetClosing makes every handler that UntilClosing has wrapped respond with status 503 from now on.
-func (s *State) SetClosing() { s.closing.Store(true) }
+// SetClosing is SetStopping, and also makes every handler that UntilClosing has wrapped respond with status 503 from now on.
+func (s *State) SetClosing() {
+	s.SetStopping()
+	s.closing.Store(true)
+}
 
 // Unready returns the reason why a load balancer should send the server no requests. It returns "" if the server is
 // ready.
