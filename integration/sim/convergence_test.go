@@ -160,6 +160,17 @@ func TestASlowFollowerCatchesUpAtTheSpeedOfItsDisk(t *testing.T) {
 	})
 }
 
+// The follower is 60 ms away, so many requests must be in flight at once.
+func TestADistantFollowerCatchesUpAsFastAsTheBacklogWasWritten(t *testing.T) {
+	backlogScene(t, 64<<20, func(s *scene, leader *Server, followers []*Server) {
+		s.network.add(rule{lag: 30 * time.Millisecond, match: s.linksOf(followers[0])})
+		heal, began := s.Isolate(followers[0]), time.Now()
+		s.appendBacklog(leader, 90, 530_000)
+		heal()
+		s.must(s.awaitConvergence(time.Since(began) + time.Second))
+	})
+}
+
 // The only other follower is down, so the append needs the one that restarts. No further entry can prompt Raft to resend it.
 func TestALostRequestIsResentWithoutANewEntry(t *testing.T) {
 	backlogScene(t, 1<<20, func(s *scene, leader *Server, followers []*Server) {

@@ -35,20 +35,23 @@ func (f follower) requestAfter(previous End) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{RPCHeader: f.header, Term: f.term, PrevLogEntry: previous.Index, PrevLogTerm: previous.Term}
 }
 
-// try sends a request once, and reports whether Raft can act on the response: a success, a mismatch of the logs, or a later
-// term. Any other rejection means that the follower could not store the entries.
+// try sends a request once, and reports whether Raft can act on the response: a success, a mismatch of the logs, a later
+// term, or a rejection of entries that do not extend the follower's log, which release 0.4 sends if it has compacted them. Any other
+// rejection means that the follower could not store the entries.
 func (f follower) try(request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) bool {
 	err := f.transport.send(f.id, f.address, request, response)
-	return err == nil && (response.Success || response.NoRetryBackoff || response.Term > f.term)
+	return err == nil && (response.Success || response.NoRetryBackoff || response.Term > f.term || response.LastLog >= endOf(request).Index)
 }
 
-// retry repeats a failed request until try succeeds. It shortens the request to its first entry, or to none if the log has dropped
-// that. It fails when ctx ends, this node no longer leads, or the follower is removed.
+// retry repeats a failed request until try succeeds. It shortens the request to the entries that the follower seems to have
+// stored, and at least one, or to none if the log has dropped the first. Only a request with the entries proves that they are stored,
+// because Raft may compare an empty one with a log end that it has deleted (see tailLog).
+//
+// It fails when ctx ends, this node no longer leads, or the follower is removed.
 func (f follower) retry(ctx context.Context, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
 	if len(request.Entries) == 0 {
 		return f.probe(ctx, request, response)
 	}
-	request.Entries = request.Entries[:1]
 	entry, pauses := request.Entries[0], f.pauses()
 	pauses.Longest = min(pauses.Longest+time.Duration(f.transport.log.size(entry))*retryPerByte, longestRetry)
 	for {
@@ -59,12 +62,35 @@ func (f follower) retry(ctx context.Context, request *raft.AppendEntriesRequest,
 			request.Entries = nil
 			return nil
 		}
+		stored := max(response.LastLog, entry.Index) - request.PrevLogEntry
+		request.Entries = request.Entries[:min(stored, uint64(len(request.Entries)))]
+		matches := response.Success
 		if f.try(request, response) {
 			return nil
+		}
+		if matches {
+			f.sendCommit(previous(request), request.LeaderCommitIndex)
 		}
 		if err := f.pause(ctx, pauses.Next()); err != nil {
 			return err
 		}
+	}
+}
+
+// sendCommit passes the commit index to a follower whose log matches up to a position, and which refuses further entries. After a
+// restart on a full disk, it can compact its log only once it has applied it.
+func (f follower) sendCommit(matched End, commit uint64) {
+	if matched.Term != f.term { // it may be a deleted log end, so name an entry that the follower has to look up
+		before, err := f.transport.entry(max(matched.Index, 1) - 1)
+		if err != nil {
+			return
+		}
+		matched = End{before.Term, before.Index}
+	}
+	request := f.requestAfter(matched)
+	request.LeaderCommitIndex = commit
+	if f.transport.mayReplicate(f.id, f.term) == nil { // the entry was read within the term
+		f.try(request, new(raft.AppendEntriesResponse))
 	}
 }
 

@@ -51,7 +51,7 @@ func (p *pipeline) next() *future {
 	switch f := p.queue[0]; {
 	case f.err != nil:
 		p.endLocked(f.err)
-	case !f.resp.Success && !f.resp.NoRetryBackoff && f.resp.Term <= f.args.Term:
+	case !f.resp.Success && !f.resp.NoRetryBackoff && f.resp.Term <= f.args.Term && f.resp.LastLog < last(f.args).index:
 		p.endLocked(errNotStored)
 	default:
 		p.rejected = !f.resp.Success // before Raft can see it

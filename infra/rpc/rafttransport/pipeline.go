@@ -40,6 +40,8 @@ type pipeline struct {
 	sending bool    // Raft's last request is not in the outbox yet
 	ahead   *future // in queue, and not yet asked for by Raft
 
+	backlogAnswers int // in a row; see congested
+
 	delivered position // of the last entry whose acknowledgement went to out
 	rejected  bool     // a rejection went to out, so Raft consumes no more
 

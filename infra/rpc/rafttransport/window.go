@@ -10,8 +10,8 @@ import (
 
 // A follower syncs once for each request, and handles votes in the same queue. With a full pipeline, one whose syncs take
 // 300 ms would answer a vote after 10 s. So a follower that takes longer than lateAnswer gets only lateInflight requests at
-// a time, and Raft puts more entries into each. A backlog is sent in the same way, or it would fill the pipeline before
-// the first answer.
+// a time, and Raft puts more entries into each. A backlog would fill the pipeline before the first answer, so its window
+// starts at lateInflight, and grows by one with each answer.
 const (
 	lateAnswer   = 100 * time.Millisecond
 	lateInflight = 2
@@ -46,7 +46,7 @@ func (p *pipeline) congested(backlog bool) bool {
 		return false
 	}
 	_, late := p.g.late.Load(p.c.Peer().Node)
-	return backlog || late || time.Since(oldest) > lateAnswer
+	return backlog && unanswered >= lateInflight+p.backlogAnswers || late || time.Since(oldest) > lateAnswer
 }
 
 // awaitWindow returns once the pipeline is not congested, or has ended.
@@ -66,8 +66,12 @@ func (p *pipeline) awaitWindow(backlog bool) {
 	}
 }
 
-// noteAnswer is called for each answered future.
+// noteAnswer is called for each answered future. mu is held.
 func (p *pipeline) noteAnswer(f *future) {
+	p.backlogAnswers++
+	if !isBacklog(f.args) {
+		p.backlogAnswers = 0
+	}
 	p.g.noteAnswer(p.c.Peer().Node, time.Since(f.start))
 	dirty.Wake(p.answered)
 }
