@@ -24,7 +24,7 @@ import (
 // Cluster is what the API administers. Methods may be called concurrently, and
 // work from any node.
 type Cluster interface {
-	// Status describes the cluster as this node sees it. It does not wait.
+	// Status describes the cluster as this node sees it. It may wait for the members to tell who has caught up.
 	Status() placement.Status
 	// Update replaces the member list by what change makes of it, again when somebody
 	// else was faster. The error of change is returned in the chain.
@@ -255,7 +255,7 @@ func (h *handler) transfer(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// transferable refuses a leader who would be made to give the group away again at once.
+// transferable refuses a leader who would be made to give the group away again at once, or for whom appends would wait.
 func transferable(s placement.Status, group uint32, to string) error {
 	i := slices.IndexFunc(s.Groups, func(g placement.GroupStatus) bool { return g.ID == group })
 	if i < 0 {
@@ -275,6 +275,8 @@ func transferable(s placement.Status, group uint32, to string) error {
 			return fmt.Errorf("%w: node %s is unfit: %s", errNoLead, to, m.Health.Unfit)
 		case m.Cold.Store != "" && m.Health.Store == placement.StoreFailing:
 			return fmt.Errorf("%w: the object store of node %s fails", errNoLead, to)
+		case slices.Contains(s.Groups[i].Behind, to):
+			return fmt.Errorf("%w: node %s has not caught up", errNoLead, to)
 		}
 	}
 	return nil

@@ -38,7 +38,7 @@ func (m *Member) Admin(n *node.Node) Admin {
 
 // Status implements admin.Cluster.
 func (a Admin) Status() placement.Status {
-	s := a.reconciler.Status()
+	s := a.reconciler.CurrentStatus()
 	if m, _ := s.Member(a.self.Node); m.State == membership.Leaving && a.removed() {
 		s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m placement.MemberStatus) bool { return m.ID == a.self.Node })
 	}
@@ -113,7 +113,7 @@ func StandaloneStatus(n *node.Node, id, address string, reports Reports) placeme
 	report.Bill, report.Volume = reports.Bill(), reports.Volume()
 	list := membership.List{Groups: n.Groups(), Members: []membership.Member{{ID: id, Address: address, State: membership.Active}}}
 	view := placement.Assemble(list, groups.Slots(), own, map[string]placement.Report{id: report})
-	status := placement.Summarize(list, view, placement.DefaultLimits())
+	status := placement.Summarize(list, view)
 	status.Standalone = true
 	return status
 }

@@ -137,7 +137,7 @@ func serveMetadata(mux rpc.Mux, next func(context.Context, string, uint64) ([]by
 // serveReconciler describes this member to other members and the cluster to edges, and transfers leaderships on request.
 func serveReconciler(mux rpc.Mux, r *reconciler.Reconciler) {
 	mux.Handle(rpc.Report, func(context.Context, string, []byte) ([]byte, error) { return compat.Report(r.Report()).Encode() })
-	statusCall.Handle(mux, func(context.Context, string, rpc.None) (placement.Status, error) { return r.Status(), nil })
+	statusCall.Handle(mux, func(context.Context, string, rpc.None) (placement.Status, error) { return r.CurrentStatus(), nil })
 	transferCall.Handle(mux, func(ctx context.Context, _ string, t transferRequest) (rpc.None, error) {
 		return rpc.None{}, r.Transfer(ctx, t.Group, t.To)
 	})

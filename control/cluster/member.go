@@ -303,15 +303,19 @@ func (m *Member) Status() placement.Status {
 }
 
 // stepDownTimeout bounds StepDown. It takes a fraction of a second, unless the other members are
-// stopping too.
+// stopping too, or are behind.
 const stepDownTimeout = 3 * time.Second
 
-// StepDown transfers this node's leaderships to other members.
+// StepDown transfers this node's leaderships to other members, and waits for the replicas on which its groups will depend.
 func (m *Member) StepDown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stepDownTimeout)
 	defer cancel()
 	if err := m.Reconciler().StepDown(ctx); err != nil && !errors.Is(err, reconciler.ErrNoCandidate) {
 		m.options.Log.Warn("cluster: leaderships are left to an election", "error", err)
+		return
+	}
+	if err := m.Reconciler().Linger(ctx); err != nil {
+		m.options.Log.Warn("cluster: stopping although another member has not caught up", "error", err)
 	}
 }
 

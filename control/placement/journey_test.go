@@ -120,12 +120,13 @@ func (j *journey) look(t *testing.T, g *placement.Group) {
 		g.Leader = living[0]
 	}
 	g.Open, g.Lag = slices.Concat(g.Voters, g.Learners, j.view.Placement.Of(g.ID, nil)), map[string]uint64{}
+	g.Trailing = nil
 	for _, id := range g.Open {
 		if alive(id) {
 			g.Lag[id] = 0
 		}
 		if !slices.Contains(g.Voters, id) && j.rng.IntN(3) > 0 {
-			g.Lag[id] = 1000
+			g.Lag[id], g.Trailing = 1000, append(g.Trailing, id)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func reason(m Member, h handicap) string {
 
 // canLead reports whether the member can take over the group's leadership now and keep it.
 func (p *movePlanner) canLead(g Group, m Member) bool {
-	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID, p.limits.Lag)
+	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID)
 }
 
 // transfer plans a leadership transfer. If the leader has reached its limit of concurrent transfers, the transfer is

@@ -36,6 +36,9 @@ func drawView(t *rapid.T) placement.View {
 			if lag := rapid.Uint64Range(0, 90).Draw(t, "lag"); lag > 0 {
 				g.Lag[id] = lag
 			}
+			if g.Lag[id] > 64 {
+				g.Trailing = append(g.Trailing, id)
+			}
 			if !slices.Contains(g.Voters, id) && rapid.Bool().Draw(t, "learns") {
 				g.Learners = append(g.Learners, id)
 			}
@@ -58,7 +61,7 @@ func drawPlacement(t *rapid.T, ids []string, groups int) placement.Placement {
 
 func drawLimits(t *rapid.T) placement.Limits {
 	some := rapid.IntRange(1, 4)
-	return placement.Limits{Lag: 64, Changes: some.Draw(t, "changes"), Learners: some.Draw(t, "learners"), Transfers: some.Draw(t, "transfers")}
+	return placement.Limits{Changes: some.Draw(t, "changes"), Learners: some.Draw(t, "learners"), Transfers: some.Draw(t, "transfers")}
 }
 
 // From anywhere, with every plan carried out, moving ends; and no move breaks what

@@ -209,7 +209,7 @@ func removalReason(m Member) string {
 func (p *movePlanner) promote(g Group) bool {
 	for _, id := range g.Learners {
 		m := p.member(id)
-		if p.wants(g, m) && m.Reachable && g.caughtUp(id, p.limits.Lag) && m.Cold.Complete() &&
+		if p.wants(g, m) && m.Reachable && g.caughtUp(id) && m.Cold.Complete() &&
 			!p.waitsForJoiner(g, m) && p.hasQuorum(append(slices.Clone(g.Voters), id)) {
 			p.plan(g, Promote, id, "it has caught up")
 			p.learners[g.Leader]--
@@ -257,7 +257,7 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 
 // removeVoter plans to remove a voter that is outside the target replica set. It does so only if all of these hold:
 //   - all members of the target replica set are voters;
-//   - a majority of the remaining voters is reachable;
+//   - a majority of the remaining voters is reachable and has caught up;
 //   - every majority of the remaining voters includes one that has all cold objects (see coldObjectsSafe);
 //   - the group is not being split. Each voter creates the child's initial state from its replica of the parent, and
 //     must keep that replica until the child's state is on disk.
@@ -267,7 +267,7 @@ func (p *movePlanner) removeVoter(g Group) bool {
 	}
 	for _, id := range g.Voters {
 		rest := without(g.Voters, id)
-		if m := p.member(id); !p.wants(g, m) && id != g.Leader && p.hasQuorum(rest) && p.coldObjectsSafe(rest) {
+		if m := p.member(id); !p.wants(g, m) && id != g.Leader && p.hasQuorum(rest) && isMajority(rest, g.caughtUp) && p.coldObjectsSafe(rest) {
 			p.plan(g, Remove, id, removalReason(m))
 			return true
 		}
@@ -277,13 +277,18 @@ func (p *movePlanner) removeVoter(g Group) bool {
 
 // hasQuorum reports whether a majority of the voters is reachable.
 func (p *movePlanner) hasQuorum(voters []string) bool {
-	answer := 0
+	return isMajority(voters, func(id string) bool { return p.member(id).Reachable })
+}
+
+// isMajority reports whether a majority of the voters satisfies cond.
+func isMajority(voters []string, cond func(id string) bool) bool {
+	n := 0
 	for _, id := range voters {
-		if p.member(id).Reachable {
-			answer++
+		if cond(id) {
+			n++
 		}
 	}
-	return answer >= majority(len(voters))
+	return n >= majority(len(voters))
 }
 
 func without(ids []string, id string) []string {

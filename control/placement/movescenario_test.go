@@ -15,7 +15,7 @@ import (
 // a line "----", and what they answer, up to an empty line.
 //
 //	members 1:active 2:leaving,dead 3:active,unfit 4:joining,lacking 5:joining,looking 6:active,lost 7:active,failing
-//	group 0 leader=1 voters=1,2,3 learners=4 open=1,2,3 lag=4:900 unsettled into=9
+//	group 0 leader=1 voters=1,2,3 learners=4 open=1,2,3 trails=4 unknown=3 unsettled into=9
 //	placement 0-7=1,2,3 8=2,3,4
 //	limits changes=1
 //	plan        the next moves
@@ -106,8 +106,8 @@ func (s *moveStage) setMembers(args []string) {
 	}
 }
 
-// setGroup makes or replaces groups: "0" or "0-7". Members lag by nothing unless
-// it says otherwise; "?" is an unknown lag.
+// setGroup makes or replaces groups: "0" or "0-7". Members have caught up unless
+// they trail, or their lag is unknown.
 func (s *moveStage) setGroup(args []string) {
 	first, last := s.several(args[0])
 	for id := first; id <= last; id++ {
@@ -140,11 +140,10 @@ func (s *moveStage) setField(g *placement.Group, arg string) {
 		g.Into = uint32(s.number(value))
 	case "open":
 		g.Open = strings.Split(value, ",")
-	case "lag":
-		id, lag, _ := strings.Cut(value, ":")
-		if g.Lag[id] = s.number(lag); lag == "?" {
-			delete(g.Lag, id)
-		}
+	case "trails":
+		g.Trailing = append(g.Trailing, value)
+	case "unknown":
+		delete(g.Lag, value)
 	}
 }
 

@@ -15,7 +15,7 @@ type Startup struct {
 	Member  string
 	NewDisk bool // it started with an empty data directory, so it may have lost a replica of any group
 
-	caughtUp map[uint32]bool // groups in which any view has shown it caught up; under load, it may always lag in some
+	caughtUp map[uint32]bool // by group, as of the last view in which the group had a leader
 }
 
 // Pending describes what a member that has just started is still waiting for, or returns "" if the member is ready. The
@@ -23,9 +23,9 @@ type Startup struct {
 // any other group that has too few voters, provided that the member should be one of them or has a new disk. The
 // replicas argument is the number of voters that a group should have.
 //
-// Call Pending with each new view until it returns "". Pending remembers the groups in which any view has shown the
-// member as caught up. So the member need not be caught up in all its groups at the same moment.
-func (s *Startup) Pending(v View, replicas int, l Limits) string {
+// Call Pending with each new view until it returns "". While a group has no leader, the previous result for it
+// stands, because leaderships keep moving to a member that has just started.
+func (s *Startup) Pending(v View, replicas int) string {
 	if len(v.Groups) == 0 {
 		return "waiting for the reports of the other members"
 	}
@@ -43,7 +43,9 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 		switch {
 		case g.votes(self.ID):
 			votes++
-			s.caughtUp[g.ID] = s.caughtUp[g.ID] || g.caughtUp(self.ID, l.Lag)
+			if g.LeaderReported {
+				s.caughtUp[g.ID] = g.caughtUp(self.ID)
+			}
 			if !s.caughtUp[g.ID] {
 				behind++
 			}
@@ -71,12 +73,12 @@ func (s *Startup) Pending(v View, replicas int, l Limits) string {
 //
 // The pause cannot make all members unready. The running member with the lowest ordinal has no reachable member below
 // it, so it never pauses the update, and keeps getting requests.
-func (v View) RolloutBlocked(from string, l Limits) string {
+func (v View) RolloutBlocked(from string) string {
 	for _, m := range v.Members {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {
 			continue
 		}
-		if i := slices.IndexFunc(v.Groups, func(g Group) bool { return g.needs(m.ID, l) }); i >= 0 {
+		if i := slices.IndexFunc(v.Groups, func(g Group) bool { return g.needs(m.ID) }); i >= 0 {
 			return fmt.Sprintf("group %d would have no quorum while node %s restarts", v.Groups[i].ID, m.ID)
 		}
 	}
@@ -85,12 +87,17 @@ func (v View) RolloutBlocked(from string, l Limits) string {
 
 // needs reports whether the group depends on the given voter. It does if the other voters that have caught up are too
 // few to form a majority.
-func (g Group) needs(id string, l Limits) bool {
-	others := 0
-	for _, voter := range g.Voters {
-		if voter != id && g.caughtUp(voter, l.Lag) {
-			others++
+func (g Group) needs(id string) bool {
+	return g.votes(id) && !isMajority(g.Voters, func(voter string) bool { return voter != id && g.caughtUp(voter) })
+}
+
+// ShouldLinger reports whether a member that is stopping should keep voting for now: some group depends on it, but only
+// until other voters have caught up. Voters that are down, stopping or under disk pressure are not worth waiting for.
+func (v View) ShouldLinger(id string) bool {
+	return slices.ContainsFunc(v.Groups, func(g Group) bool {
+		able := func(voter string) bool {
+			return voter != id && (g.caughtUp(voter) || g.reported(voter) && v.member(voter).Health.Unfit == "")
 		}
-	}
-	return g.votes(id) && 2*others <= len(g.Voters)
+		return g.caughtUp(id) && g.needs(id) && isMajority(g.Voters, able)
+	})
 }

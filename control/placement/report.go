@@ -62,6 +62,9 @@ type Log struct {
 	Applied uint64 `json:"a,omitempty"`
 
 	Voters VoterSum `json:"v,omitzero"` // releases up to 0.5 do not report it
+	// Leaderless is true if the replica knows no leader, so that it would not get the next entry. Releases up to 0.6 do
+	// not report it.
+	Leaderless bool `json:"x,omitempty"`
 }
 
 // Led is the state of a group as reported by its leader.
@@ -79,7 +82,7 @@ type Led struct {
 func NewReport(list uint64, health Health, cold Cold, own []Replica) Report {
 	r := Report{MemberList: list, Health: health, Cold: cold, Logs: make([]Log, 0, len(own))}
 	for _, o := range own {
-		r.Logs = append(r.Logs, Log{o.Group, o.Last, o.Applied, sumVoters(o.Voters, o.Agreed)})
+		r.Logs = append(r.Logs, Log{o.Group, o.Last, o.Applied, sumVoters(o.Voters, o.Agreed), o.Leader == ""})
 		if o.Leads {
 			r.Led = append(r.Led, Led{o.Group, o.Term, o.Settled, o.Voters, o.Learners, o.Stored, o.Load})
 		}

@@ -73,8 +73,8 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 	}
 	v := placement.Assemble(threeMembers(t), placement.Slots{Of: []int{5, 4, 3, 2}, Into: []uint32{0, 3, 0, 0}}, own, reports)
 	want := []placement.Group{
-		{ID: 0, Slots: 5, Leader: "1", LeaderReported: true, Settled: true, Voters: []string{"1", "2"}, Learners: []string{"3"}, Open: []string{"1", "2"}, Load: load, Lag: map[string]uint64{"1": 0, "2": 30}},
-		{ID: 1, Slots: 4, Into: 3, Leader: "2", LeaderReported: true, Settled: true, Voters: []string{"2"}, Open: []string{"1", "2"}, Lag: map[string]uint64{"1": 4, "2": 0}},
+		{ID: 0, Slots: 5, Leader: "1", LeaderReported: true, Settled: true, Voters: []string{"1", "2"}, Learners: []string{"3"}, Open: []string{"1", "2"}, Load: load, Lag: map[string]uint64{"1": 0, "2": 30}, Committed: 90, Trailing: []string{"2"}},
+		{ID: 1, Slots: 4, Into: 3, Leader: "2", LeaderReported: true, Settled: true, Voters: []string{"2"}, Open: []string{"1", "2"}, Lag: map[string]uint64{"1": 4, "2": 0}, Committed: 9},
 		{ID: 2, Slots: 3, Leader: "3", Voters: []string{"1"}},
 	}
 	if !reflect.DeepEqual(v.Groups, want) {
@@ -116,7 +116,7 @@ func TestAStatusSumsUp(t *testing.T) {
 	report := placement.NewReport(1, placement.Health{}, placement.Cold{Missing: 2}, own)
 	report.Bill = placement.Bill{Gets: 5, Dollars: 2e-6}
 	v := placement.Assemble(r, placement.Slots{}, own, map[string]placement.Report{"1": report})
-	s := placement.Summarize(r, v, placement.DefaultLimits())
+	s := placement.Summarize(r, v)
 	one, _ := s.Member("1")
 	one.Since = time.Time{}
 	want := placement.MemberStatus{ID: "1", Address: "a:1", Disk: "d1", State: membership.Active, Reachable: true, Cold: placement.Cold{Missing: 2}, Bill: report.Bill, Leads: 1, Votes: 3, CaughtUp: 1}
@@ -163,7 +163,7 @@ func TestAStatusComparesTheVotersOfReplicas(t *testing.T) {
 			}
 		}
 		list := threeMembers(t)
-		got := placement.Summarize(list, placement.Assemble(list, placement.Slots{}, nil, reports), placement.DefaultLimits()).Groups[0].Mismatched
+		got := placement.Summarize(list, placement.Assemble(list, placement.Slots{}, nil, reports)).Groups[0].Mismatched
 		if test.want && !slices.Equal(got, []string{"2"}) || !test.want && got != nil {
 			t.Errorf("%s: mismatched are %v", name, got)
 		}

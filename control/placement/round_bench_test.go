@@ -44,7 +44,7 @@ func BenchmarkRoundOf50Nodes(b *testing.B) {
 		view := placement.Assemble(list, slots, own["0"], reports)
 		view.Placement = where
 		placement.Moves(view, placement.DefaultLimits())
-		placement.Summarize(list, view, placement.DefaultLimits())
-		placement.Summarize(list, view, placement.DefaultLimits())
+		placement.Summarize(list, view)
+		placement.Summarize(list, view)
 	}
 }

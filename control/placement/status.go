@@ -88,13 +88,14 @@ type GroupStatus struct {
 	Into     uint32   `json:"into,omitempty"` // the child group of a split in progress
 	Stored   Stored   `json:"stored,omitzero"`
 
+	Behind     []string `json:"behind,omitempty"`     // voters and learners that answer, but have not caught up
 	Mismatched []string `json:"mismatched,omitempty"` // members whose replicas have other committed voters than the leader
 
 	Unflushed int64 `json:"-"` // see Load
 }
 
 // Summarize turns a view into a status. The caller fills in Status.Moves.
-func Summarize(r membership.List, v View, l Limits) Status {
+func Summarize(r membership.List, v View) Status {
 	s := Status{Cluster: r.Cluster, MemberList: r.Version, Roster: r.Version, Groups: make([]GroupStatus, 0, len(v.Groups)), Moves: []string{}, Placement: v.Placement.Version}
 	s.FeatureVersion = r.FeatureVersion()
 	if r.Shared() {
@@ -113,26 +114,60 @@ func Summarize(r membership.List, v View, l Limits) Status {
 			Cold: seen.Cold, Health: seen.Health, Bill: seen.Bill, Volume: seen.Volume,
 		}
 		for i := range v.Groups {
-			status.count(&v.Groups[i], l.Lag)
+			status.count(&v.Groups[i])
 		}
 		s.Members = append(s.Members, status)
+	}
+	return s.WithLag(v)
+}
+
+// WithLag returns the status with the lag that a view of the same groups shows, and with who has caught up in it.
+func (s Status) WithLag(v View) Status {
+	s.Members, s.Groups = slices.Clone(s.Members), slices.Clone(s.Groups)
+	members := make(map[string]*MemberStatus, len(s.Members))
+	for i := range s.Members {
+		m := &s.Members[i]
+		members[m.ID], m.CaughtUp, m.Lag = m, 0, 0
+	}
+	for i, g := range v.Groups {
+		status := &s.Groups[i]
+		status.Lag, status.Behind = 0, g.Trailing
+		for _, id := range g.Voters {
+			status.Lag = max(status.Lag, g.Lag[id])
+		}
+		for _, id := range slices.Concat(g.Voters, g.Learners) {
+			m, listed := members[id]
+			if !listed {
+				continue
+			}
+			m.Lag = max(m.Lag, g.Lag[id])
+			if g.caughtUp(id) {
+				m.CaughtUp++
+			}
+		}
 	}
 	return s
 }
 
+// Behind counts the groups in which a member answers, but has not caught up.
+func (s Status) Behind(id string) (n int) {
+	for _, g := range s.Groups {
+		if slices.Contains(g.Behind, id) {
+			n++
+		}
+	}
+	return n
+}
+
 func (g Group) status() GroupStatus {
-	s := GroupStatus{
+	return GroupStatus{
 		ID: g.ID, Leader: g.Leader, Voters: g.Voters, Learners: g.Learners, Settled: g.Settled,
 		Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends, Slots: g.Slots, Into: g.Into, Stored: g.Stored,
 		Unflushed: g.Load.Unflushed, Mismatched: g.Mismatched,
 	}
-	for _, id := range g.Voters {
-		s.Lag = max(s.Lag, g.Lag[id])
-	}
-	return s
 }
 
-func (s *MemberStatus) count(g *Group, maxLag uint64) {
+func (s *MemberStatus) count(g *Group) {
 	if g.Leader == s.ID {
 		s.Leads++
 	}
@@ -141,13 +176,7 @@ func (s *MemberStatus) count(g *Group, maxLag uint64) {
 		s.Votes++
 	case g.learns(s.ID):
 		s.Learns++
-	default:
-		return
 	}
-	if g.caughtUp(s.ID, maxLag) {
-		s.CaughtUp++
-	}
-	s.Lag = max(s.Lag, g.Lag[s.ID])
 }
 
 // Replicas returns the group's target replica set, or all members if the placement has no replica sets.

@@ -54,18 +54,16 @@ type Group struct {
 	// Lag is the number of log entries by which each member trails the leader. If a member is not in the map, its lag
 	// is unknown.
 	Lag map[string]uint64
+	// Committed is the highest index that a replica had applied at the poll. Trailing lists the voters and learners in Lag
+	// that have not been seen to reach it.
+	Committed uint64
+	Trailing  []string
 	// Mismatched lists the members whose replicas have other committed voters than the leader. Planning ignores it.
 	Mismatched []string
 }
 
 func (g Group) votes(id string) bool  { return slices.Contains(g.Voters, id) }
 func (g Group) learns(id string) bool { return slices.Contains(g.Learners, id) }
-
-// caughtUp reports whether the member is at most maxLag entries behind the leader.
-func (g Group) caughtUp(id string, maxLag uint64) bool {
-	lag, known := g.Lag[id]
-	return known && lag <= maxLag
-}
 
 // View is the observed cluster state that Moves works from. Members and groups are sorted by id.
 type View struct {
@@ -90,14 +88,13 @@ func (v View) wants(g Group, m Member) bool {
 // not overloaded. A move counts against the node that leads its group. Each node has its own count, so that a stuck
 // node cannot block the moves of other nodes.
 type Limits struct {
-	Lag       uint64 // entries that a member may be behind and still count as caught up
-	Changes   int    // concurrent configuration changes
-	Learners  int    // learners that catch up concurrently
-	Transfers int    // concurrent leadership transfers
+	Changes   int // concurrent configuration changes
+	Learners  int // learners that catch up concurrently
+	Transfers int // concurrent leadership transfers
 }
 
 // DefaultLimits returns limits that suit up to 1024 groups.
-func DefaultLimits() Limits { return Limits{Lag: 64, Changes: 16, Learners: 16, Transfers: 8} }
+func DefaultLimits() Limits { return Limits{Changes: 16, Learners: 16, Transfers: 8} }
 
 func (v View) member(id string) Member {
 	for _, m := range v.Members {
@@ -167,7 +164,7 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 			Cold: report.Cold, Health: report.Health, Bill: report.Bill, Volume: report.Volume,
 		})
 	}
-	a := assembly{led: make(map[uint32]claim, len(own)), logs: make(map[uint32]map[string]Log, len(own))}
+	a := assembly{led: make(map[uint32]claim, len(own)), logs: logsByGroup(reports)}
 	for id, report := range reports {
 		a.add(id, report)
 	}
@@ -198,21 +195,12 @@ type assembly struct {
 	logs map[uint32]map[string]Log
 }
 
-// add merges a member's report. If two members claim to lead a group, the higher term wins.
+// add merges a member's claims. If two members claim to lead a group, the higher term wins.
 func (a *assembly) add(id string, r Report) {
 	for _, l := range r.Led {
 		if l.Term > a.led[l.Group].Term {
 			a.led[l.Group] = claim{id, l}
 		}
-	}
-	if r.Health.Suspended && len(r.Led) == 0 { // however little it lags, it does not catch up
-		return
-	}
-	for _, l := range r.Logs {
-		if a.logs[l.Group] == nil {
-			a.logs[l.Group] = make(map[string]Log)
-		}
-		a.logs[l.Group][id] = l
 	}
 }
 
@@ -226,24 +214,13 @@ func (a *assembly) group(own Replica) Group {
 	g.Indivisible = c.Term > maxSplitTerm
 	logs := a.logs[own.Group]
 	g.Mismatched = mismatched(c, logs)
-	g.Lag = make(map[string]uint64, len(logs))
+	g.compare(logs)
 	g.Open = slices.Grow(g.Open, len(logs))
-	for id, l := range logs {
+	for id := range logs {
 		g.Open = append(g.Open, id)
-		if l.Last > 0 { // an empty log means that this replica has received nothing from the leader yet
-			g.Lag[id] = max(behind(l.Last, logs[c.leader].Last), behind(l.Applied, logs[c.leader].Applied))
-		}
 	}
 	slices.SortFunc(g.Open, membership.CompareIDs)
 	return g
-}
-
-// behind returns how far followerIndex trails leaderIndex, or 0 if it does not.
-func behind(followerIndex, leaderIndex uint64) uint64 {
-	if followerIndex >= leaderIndex {
-		return 0
-	}
-	return leaderIndex - followerIndex
 }
 
 // Slots describes how the slots (hash ranges of stream names) are divided among the groups.

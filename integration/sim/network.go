@@ -47,6 +47,7 @@ type rule struct {
 	ignore bool          // new connections get no response
 	delay  time.Duration // each segment takes up to this much longer
 	lag    time.Duration // each segment takes this much longer
+	rate   int           // if not 0, each connection carries only so many bytes a second
 
 	some float64 // if not 0, hold applies only to this share of the connections, and not to dialling
 
@@ -275,6 +276,7 @@ type conn struct {
 	lot           float64 // random, below 1; see rule.some
 	framing       framing
 
+	busyUntil                   time.Time // see rule.rate
 	inbox                       []segment
 	err                         error // set once this end is closed or reset
 	readDeadline, writeDeadline time.Time
@@ -373,6 +375,19 @@ func (c *conn) deliver(p []byte, delay time.Duration) {
 		last.data, last.due = append(last.data, p...), last.due.Add(delay)
 	} else {
 		c.send(segment{sent: time.Now(), data: slices.Clone(p)}, delay)
+	}
+	c.throttle(len(p))
+}
+
+// throttle delays the newest segment, which has grown by so many bytes, as the rates of the rules demand.
+func (c *conn) throttle(bytes int) {
+	last := c.pending()
+	for _, r := range c.host.rules {
+		if r.rate > 0 && last != nil && r.match(c.local.Addr(), c.remote.Addr()) {
+			r.hits++
+			last.due = last.due.Add(max(0, c.busyUntil.Sub(last.due)) + time.Duration(bytes)*time.Second/time.Duration(r.rate))
+			c.busyUntil = last.due
+		}
 	}
 }
 

@@ -183,7 +183,7 @@ func (s *Server) status() (placement.Status, bool) {
 	case s.edge != nil:
 		return s.edge.Status()
 	case s.cluster != nil:
-		return s.cluster.Status(), true
+		return s.cluster.Reconciler().CurrentStatus(), true
 	}
 	return s.standaloneStatus(), true
 }

@@ -102,7 +102,7 @@ func (c *Cluster) Runs(_ context.Context, id string) bool {
 func (c *Cluster) Status() placement.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := placement.Summarize(c.list, c.view(), placement.DefaultLimits())
+	s := placement.Summarize(c.list, c.view())
 	c.step()
 	return s
 }

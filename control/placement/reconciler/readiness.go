@@ -17,7 +17,7 @@ func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(st
 	// rounds.
 	for pause := 10 * time.Millisecond; ; pause = min(2*pause, k.Interval) {
 		finished := k.nextRound()
-		why := startup.Pending(k.lastView(), k.Members.List().Replicas(), k.Limits)
+		why := startup.Pending(k.lastView(), k.Members.List().Replicas())
 		if why == "" {
 			return nil
 		}
@@ -37,8 +37,11 @@ func (k *Reconciler) AwaitVoting(ctx context.Context, newDisk bool, step func(st
 }
 
 // RolloutBlocked returns the reason why a Kubernetes rolling update must pause at this node, or "" if it may continue.
-// It decides from the reconciler's last poll of the members (see placement.View.RolloutBlocked).
-func (k *Reconciler) RolloutBlocked() string { return k.lastView().RolloutBlocked(k.Self, k.Limits) }
+// It asks the members who has caught up now (see placement.View.RolloutBlocked).
+func (k *Reconciler) RolloutBlocked() string {
+	view, _ := k.current(context.Background())
+	return view.RolloutBlocked(k.Self)
+}
 
 func (k *Reconciler) lastView() placement.View {
 	k.mu.Lock()

@@ -106,8 +106,9 @@ type Options struct {
 // Reconciler runs the reconciliation loop on one node. Its methods may be called concurrently.
 type Reconciler struct {
 	Options
-	wake    chan struct{} // signaled to start the next round at once
-	tenures tenures
+	wake       chan struct{} // signaled to start the next round at once
+	tenures    tenures
+	extraPolls extraPolls
 
 	mu       sync.Mutex
 	leaving  bool             // StepDown was called
@@ -254,11 +255,13 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	if known.list.Version == 0 {
 		return k.bootstrap(ctx, own)
 	}
+	began := time.Now()
 	reports := k.collect(ctx, own, known)
 	view := placement.Assemble(known.list, slots, own, reports)
 	view.Placement = known.placement
 	k.watch(own, view, reports)
 	k.reportLeaderships(own, view)
+	view = k.awaitTrailing(ctx, view, began, reports, k.canStepDown)
 	var mine []placement.Move
 	if known.upToDate(reports) {
 		mine = k.mine(placement.Moves(view, k.Limits))
@@ -336,7 +339,7 @@ func (k *Reconciler) execute(ctx context.Context, moves []placement.Move) (progr
 }
 
 func (k *Reconciler) publishStatus(r membership.List, v placement.View, reports map[string]placement.Report, moves []placement.Move) {
-	status := placement.Summarize(r, v, k.Limits)
+	status := placement.Summarize(r, v)
 	for i, m := range status.Members {
 		status.Members[i].Features = reports[m.ID].Features
 	}

@@ -42,6 +42,27 @@ func (k *Reconciler) StepDown(ctx context.Context) error {
 	return nil
 }
 
+// canStepDown reports whether this node is stopping, and the view lets it transfer a leadership. StepDown may need many
+// rounds, so these do not wait for a member that trails.
+func (k *Reconciler) canStepDown(v placement.View) bool {
+	k.mu.Lock()
+	leaving := k.leaving
+	k.mu.Unlock()
+	isTransfer := func(m placement.Move) bool { return m.Kind == placement.Transfer }
+	return leaving && slices.ContainsFunc(k.mine(placement.Moves(v, k.Limits)), isTransfer)
+}
+
+// Linger returns once no group needs this node's vote while another voter catches up, or with context.Cause(ctx). Call
+// it after StepDown. A replica may have fallen behind since somebody decided to stop this node.
+func (k *Reconciler) Linger(ctx context.Context) error {
+	for {
+		view, _ := k.current(ctx) // it pauses while a replica trails
+		if ctx.Err() != nil || !view.ShouldLinger(k.Self) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
 func (k *Reconciler) leadsAny() bool {
 	return slices.ContainsFunc(k.Groups.View(), func(r placement.Replica) bool { return r.Leads })
 }

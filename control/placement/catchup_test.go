@@ -1,0 +1,67 @@
+package placement_test
+
+import (
+	"testing"
+
+	"ursula/control/placement"
+)
+
+// Node 1 leads, has committed index 100 at the poll, and is far ahead by the recheck. The cases are what node 3 sends.
+// Without "x", they are also the reports of earlier releases.
+func TestWhoHasCaughtUp(t *testing.T) {
+	const level, short = `"logs":[{"g":0,"l":100,"a":99}]`, `"logs":[{"g":0,"l":99,"a":99}]`
+	for name, c := range map[string]struct {
+		poll, recheck     string
+		caughtUp, awaited bool
+	}{
+		"lacks only the entry in flight": {poll: level, caughtUp: true},
+		"gets many entries in time":      {poll: `"logs":[{"g":0,"l":1}]`, recheck: level, caughtUp: true},
+		"takes long for one entry":       {poll: short, recheck: short, awaited: true},
+		"falls silent":                   {poll: short, awaited: true},
+		"replays its log":                {poll: `"logs":[{"g":0,"l":101,"a":50}]`, awaited: true},
+		"hears no leader":                {poll: `"logs":[{"g":0,"l":101,"a":100,"x":true}]`, awaited: true},
+		"has a full disk":                {poll: short + `,"unfit":"disk is full"`},
+		"is suspended":                   {poll: level + `,"health":{"condition":{"suspended":true}}`},
+		"is empty":                       {poll: `"logs":[{"g":0}]`},
+		"does not answer":                {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			reports := func(committed uint64, third string) map[string]placement.Report {
+				logs := []placement.Log{{Last: committed + 1, Applied: committed}}
+				all := map[string]placement.Report{
+					"1": {Logs: logs, Led: []placement.Led{{Term: 2, Voters: []string{"1", "2", "3"}}}},
+					"2": {Logs: logs},
+				}
+				if third == "" {
+					return all
+				}
+				report, err := placement.DecodeReport([]byte(`{"format":1,` + third + `}`))
+				if err != nil {
+					t.Fatal(err)
+				}
+				all["3"] = report
+				return all
+			}
+			list := threeMembers(t)
+			v := placement.Assemble(list, placement.Slots{}, nil, reports(100, c.poll)).Recheck(reports(5000, c.recheck))
+			status := placement.Summarize(list, v)
+			if m, _ := status.Member("3"); (m.CaughtUp == 1) != c.caughtUp {
+				t.Errorf("it has caught up in %d groups", m.CaughtUp)
+			}
+			if why := v.RolloutBlocked("3"); (why == "") != c.caughtUp {
+				t.Errorf("the rollout is blocked by %q", why)
+			}
+			startup := placement.Startup{Member: "3"}
+			startup.Pending(v.Compare(reports(100, level)), 0)
+			if why := startup.Pending(v, 0); c.awaited && why == "" || c.caughtUp && why != "" {
+				t.Errorf("its start waits for %q", why)
+			}
+			if got := v.ShouldLinger("2"); got != c.awaited {
+				t.Errorf("node 2 lingers: %t", got)
+			}
+			if m, _ := status.WithLag(v.Compare(reports(100, ""))).Member("3"); m.CaughtUp != 0 {
+				t.Error("the report of an earlier poll counts")
+			}
+		})
+	}
+}
