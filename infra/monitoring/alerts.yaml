@@ -111,11 +111,12 @@ groups:
           summary: "The memory for recent bytes of {{ $labels.instance }} is 90% full; when it is full, appends get 503."
           runbook: docs/operate/troubleshooting.md#appends-get-503-and-the-disk-has-room
       - alert: UrsulaReplicaLags
-        expr: min_over_time(ursula_replica_lag[10m]) > 1000
+        # Releases up to 0.6 have only the second metric.
+        expr: min_over_time(ursula_replicas_behind[10m]) > 0 or min_over_time(ursula_replica_lag[10m]) > 1000
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} log entries behind."
+          summary: "{{ $labels.instance }} does not catch up, so appends would wait for it if another member stopped."
           runbook: docs/operate/troubleshooting-cluster.md#a-slow-peer
       - alert: UrsulaSyncsSlow
         expr: histogram_quantile(0.99, sum by (cluster, instance, le) (rate(ursula_journal_sync_duration_seconds_bucket[5m]))) > 0.1

@@ -20,6 +20,7 @@ func TestReleasedClusterMetricsComeFromTheirFields(t *testing.T) {
 		"ursula_groups_weakened":                             c.UnderReplicated,
 		"ursula_groups_splitting":                            c.Splitting,
 		"ursula_replica_lag":                                 c.Lag,
+		"ursula_replicas_behind":                             c.Behind,
 		"ursula_elections_begun_total":                       n.Elections.Begun,
 		"ursula_elections_won_total":                         n.Elections.Won,
 		"ursula_leader_changes_total":                        n.Elections.Changes,

@@ -72,6 +72,8 @@ func groupSeries() []clusterFigure {
 			plain(func(c *Cluster) int64 { return c.UnderReplicated })},
 		{"ursula.replica.lag", "{entry}", false, "Largest lag of this server's replicas behind their leaders, in log entries.",
 			plain(func(c *Cluster) int64 { return c.Lag })},
+		{"ursula.replicas.behind", "{replica}", false, "Replicas of this server that have not caught up, so that their groups could not depend on them.",
+			plain(func(c *Cluster) int64 { return c.Behind })},
 		{"ursula.elections.begun", "{election}", true, "Times that this server became a candidate in a group.",
 			plain(func(c *Cluster) int64 { return int64(c.Node.Elections.Begun) })},
 		{"ursula.elections.won", "{election}", true, "Times that this server was elected in a group.",

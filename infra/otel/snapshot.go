@@ -75,6 +75,7 @@ type Cluster struct {
 	TailsUsed       int64 // tail events that reached readers before the local replica had them
 	Unserved        int64 // groups without a reachable leader
 	Lag             int64 // largest lag of a local replica, in log entries
+	Behind          int64 // local replicas that have not caught up
 	Moving          int64 // groups whose replicas are being reassigned, or are about to be
 	Splitting       int64 // groups that are about to split
 	UnderReplicated int64 // groups with fewer reachable replicas than configured

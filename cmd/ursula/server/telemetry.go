@@ -137,7 +137,7 @@ func (s *Server) memberSnapshot() otel.Cluster {
 		UnderReplicated: int64(status.UnderReplicated()), Splitting: int64(status.Splitting()),
 	}
 	if self, ok := status.Member(m.id); ok {
-		snapshot.Lag = int64(self.Lag)
+		snapshot.Lag, snapshot.Behind = int64(self.Lag), int64(status.Behind(m.id))
 	}
 	for _, g := range status.Groups {
 		if status.Moving(g) {
@@ -145,7 +145,8 @@ func (s *Server) memberSnapshot() otel.Cluster {
 		}
 	}
 	if len(status.Groups) == 0 { // before the first poll of the members
-		snapshot.Lag, snapshot.Moving, snapshot.Splitting, snapshot.UnderReplicated = otel.Absent, otel.Absent, otel.Absent, otel.Absent
+		snapshot.Lag, snapshot.Behind = otel.Absent, otel.Absent
+		snapshot.Moving, snapshot.Splitting, snapshot.UnderReplicated = otel.Absent, otel.Absent, otel.Absent
 	}
 	if mirror := &snapshot.Mirror; mirror.Unseen > 0 && !s.stores.Peers.Shares() {
 		mirror.Missing = max(mirror.Missing, 1)
