@@ -7,7 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/replication/forward"
 	"ursula/core/replication/forward/forwardtest"
+	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup/rafttest"
 	"ursula/core/store"
 	"ursula/core/store/namespace"
@@ -142,5 +144,119 @@ func TestAFollowerThatLagsGivesNoOldExpiry(t *testing.T) {
 		}
 		c.net.Heal()
 		c.ready()
+	})
+}
+
+// leaveOutdated recreates a stream and changes a metadata entry while Raft's messages to a follower are lost. The follower has
+// "old old", and the leader "new.". It needs callsApart.
+func leaveOutdated(t *testing.T, c *trio, name stream.Name) (late *peer) {
+	t.Helper()
+	leader, followers := c.leads(name)
+	write := func(content string) {
+		mustCreate(t, leader.Node, creation(name, octets))
+		mustAppend(t, leader.Node, addition(name, octets, []byte(content)))
+		if err := leader.ClusterMetadata("key").Update(t.Context(), func([]byte) ([]byte, error) { return []byte(content), nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("old old")
+	time.Sleep(10 * time.Second)
+	c.net.Cut(func(_, to string) bool { return to == followers[0].id })
+	mustDelete(t, leader.Node, name)
+	write("new.")
+	return followers[0]
+}
+
+func oneGroupWithCallsApart(c *trio) {
+	withOneGroup(c)
+	callsApart(c)
+}
+
+// Each kind of read is the first to find that the replica lags. Only that one waits for it.
+func TestAFollowerThatLagsPassesReadsOn(t *testing.T) {
+	const name = "v1/s"
+	page := func(q store.ReadRequest) func(context.Context, *Node) (bool, error) {
+		return func(ctx context.Context, n *Node) (bool, error) {
+			page, err := n.Read(ctx, name, q)
+			defer page.Release()
+			return err == nil && page.Info.Tail == 4 && !page.Info.Unconfirmed, err
+		}
+	}
+	for kind, isCurrent := range map[string]func(context.Context, *Node) (bool, error){
+		"below the tail": page(store.ReadRequest{Earliest: true, Max: 2}),
+		"to the tail":    page(store.ReadRequest{Max: 100}),
+		"at the tail":    page(store.ReadRequest{Now: true, Live: true, Max: 100}),
+		"head": func(ctx context.Context, n *Node) (bool, error) {
+			info, err := n.Head(ctx, name)
+			return info.Tail == 4, err
+		},
+		"listing": func(ctx context.Context, n *Node) (bool, error) {
+			listed, err := n.groups.List(ctx, 0, forward.List{Prefix: name, First: name})
+			return len(listed.Streams) == 1 && listed.Streams[0].Tail == 4, err
+		},
+		"tails": func(ctx context.Context, n *Node) (bool, error) {
+			infos, err := subscriptionStreams{groups: n.groups, reader: n}.Tails(ctx, []stream.Name{name})
+			return err == nil && infos[0].Tail == 4, err
+		},
+		"metadata entry": func(ctx context.Context, n *Node) (bool, error) {
+			e, err := n.groups.Entry(ctx, 0, "", "key")
+			return string(e.Value) == "new.", err
+		},
+		"metadata entries": func(ctx context.Context, n *Node) (bool, error) {
+			values, err := n.Metadata().GetAll(ctx, "", []string{"key"})
+			return err == nil && string(values[0]) == "new.", err
+		},
+		"lineage": func(ctx context.Context, n *Node) (bool, error) {
+			_, err := n.store.Lineage(ctx, 0)
+			return err == nil, err
+		},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			onTrio(t, oneGroupWithCallsApart, func(t *testing.T, c *trio) {
+				late := leaveOutdated(t, c, name)
+				for _, limit := range []time.Duration{400 * time.Millisecond, 100 * time.Millisecond} {
+					began := time.Now()
+					if current, err := isCurrent(t.Context(), late.Node); !current || time.Since(began) > limit {
+						t.Errorf("current: %v after %v, %v", current, time.Since(began), err)
+					}
+					time.Sleep(5 * time.Second) // the replica forgets its leader
+				}
+			})
+		})
+	}
+}
+
+// A lag is found without any read. The node is not ready to start until the replica has caught up, and then uses it again.
+func TestAFollowerThatLagsIsAvoidedUntilItHasCaughtUp(t *testing.T) {
+	onTrio(t, oneGroupWithCallsApart, func(t *testing.T, c *trio) {
+		late := leaveOutdated(t, c, "v1/s")
+		if err := late.Ready(t.Context()); !errors.Is(err, group.ErrNoLeader) {
+			t.Errorf("ready: %v", err)
+		}
+		time.Sleep(2 * checkPause)
+		if late.groups.Has("v1/s") {
+			t.Error("live readers wait for a replica that gets no entries")
+		}
+		c.net.Heal()
+		time.Sleep(time.Minute)
+		if !late.groups.Has("v1/s") {
+			t.Error("the replica is not used again")
+		}
+	})
+}
+
+func TestAFollowerThatLagsServesItsHistoryWithoutALeader(t *testing.T) {
+	onTrio(t, oneGroupWithCallsApart, func(t *testing.T, c *trio) {
+		late := leaveOutdated(t, c, "v1/s")
+		wantContent(t, late.Node, "v1/s", "new.")
+		for _, p := range c.peers {
+			c.calls.Serve(p.id, nil)
+		}
+		began := time.Now()
+		page, err := late.Read(t.Context(), "v1/s", store.ReadRequest{Max: 2})
+		if err != nil || !page.Info.Unconfirmed || time.Since(began) > 2*checkPause {
+			t.Errorf("%+v, %v after %v", page, err, time.Since(began))
+		}
+		page.Release()
 	})
 }

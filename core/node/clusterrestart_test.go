@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ursula/core/cold"
+	"ursula/core/node/replica"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
@@ -58,10 +59,13 @@ func restartNodes(t *testing.T, c *trio, rng *rand.Rand) {
 		}
 		write(other.Node, 50)
 		c.start(p)
-		wantContent(t, p.Node, "v1/a", want)
+		wantContent(t, p.Node, "v1/a", want) // perhaps from the leader
+		c.ready()
+		wantContent(t, p.Node, "v1/a", want) // from its own replica
 	}
 	c.wantContent("v1/a", want)
 	mustDelete(t, c.peers[0].Node, "v1/a")
+	time.Sleep(replica.LeaseTime) // for readers on other nodes
 	c.wantEmpty()
 }
 

@@ -141,13 +141,19 @@ func forking(n *Node, name, source stream.Name, requested, sub uint64) *stream.C
 	}
 }
 
-// group returns what requests for a stream go through.
-func (n *Node) group(name stream.Name) *replica.Group { return n.groups.At(n.groups.GroupOf(name)) }
+// group returns the replica that serves a stream, even while it lags, or else the route.
+func (n *Node) group(name stream.Name) *replica.Group {
+	id := n.groups.GroupOf(name)
+	if g := n.groups.Get(id); g != nil && g.Serves() {
+		return g
+	}
+	return n.groups.Route(id)
+}
 
 // offset is a position of a stream as this node knows it.
 func offset(n *Node, name stream.Name, position uint64) (o stream.Offset) {
 	info, err := stream.Info{}, stream.ErrMoved
-	if g := n.group(name); g.Remote == nil {
+	if g := n.groups.At(n.groups.GroupOf(name)); g.Remote == nil {
 		g.View(func(m *stream.Machine) { info, err = m.Stat(name, n.proposer.now()) })
 	}
 	if errors.Is(err, stream.ErrMoved) {

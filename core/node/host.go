@@ -260,7 +260,7 @@ func (h *Host) openEngine(r *opening) (err error) {
 		engine := forward.New(g.ID, h.id.NodeID, ownReplica{g.Raft, h.proposer, g}, c.Calls, h.readIndex, h.proposer.now)
 		engine.Trace(h.o.Tracer)
 		engine.CountIn(&h.counts.Forward)
-		engine.Leave(func() bool { return h.groups.At(g.ID) != g })
+		engine.Leave(func() bool { return !g.IsOpen() || !g.Serves() })
 		g.Engine = engine
 	}
 	return nil

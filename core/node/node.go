@@ -288,7 +288,7 @@ func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 		Published: n.store.published, Rerouted: events.rerouted.Mark, Logger: o.Logger,
 	})
 	n.host.splitter = n.splitter
-	n.standby = &Standby{groups: n.groups, pressed: n.journal.mayRefuse, rerouted: events.rerouted.Mark, resumed: make(chan struct{}, 1)}
+	n.standby = &Standby{groups: n.groups, pressed: n.journal.mayRefuse, rerouted: events.rerouted.Mark}
 	if c := o.Cluster; c != nil {
 		n.host.readIndex, events.notices = forward.NewReadIndex(n.responder, c.Calls), forward.NewNotices(n.responder, c.Calls, n.groups.Others)
 	}
@@ -303,7 +303,7 @@ func (n *Node) startWorkers() {
 		workers = append(workers, func(ctx context.Context) { guard.Run(ctx, n.store.Heartbeat.Run) }, n.host.notifier.saver.run)
 	}
 	if c := n.options.Cluster; c != nil {
-		if workers = append(workers, n.splitter.Follow, n.standby.run, n.standby.watchStuck); c.Streams != nil {
+		if workers = append(workers, n.splitter.Follow, n.standby.watchLag, n.standby.watchStuck); c.Streams != nil {
 			workers = append(workers, n.host.serveStates)
 		}
 	}
@@ -335,7 +335,11 @@ func (n *Node) Ready(ctx context.Context) error {
 			}
 		}
 		n.options.Starting(step)
-		if err := g.Engine.Confirm(ctx); err != nil && n.groups.At(g.ID) == g {
+		returned, err := g.CatchUp(ctx)
+		if returned {
+			n.standby.rerouted(g.ID)
+		}
+		if err != nil && g.IsOpen() && g.Serves() {
 			return fmt.Errorf("group %d: %w", g.ID, err)
 		}
 	}

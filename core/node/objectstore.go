@@ -244,17 +244,19 @@ func (s *objectStore) Lineage(ctx context.Context, group uint32) (manifest.Linea
 	if !s.groups.Clustered() && s.groups.Get(group) == nil {
 		return nil, replica.ErrNotHere // the child of a split, which is opened after the start
 	}
-	if g := s.groups.At(group); g.Remote == nil {
-		if err := g.Confirm(ctx); err != nil {
+	return replica.Through(s.groups, group, func(g *replica.Group) (manifest.Lineage, error) {
+		if g.Remote == nil {
+			if err := g.Confirm(ctx); err != nil {
+				return nil, err
+			}
+			return lineage(g)
+		}
+		entry, err := s.groups.Entry(ctx, group, "", lineageKey)
+		if err != nil {
 			return nil, err
 		}
-		return lineage(g)
-	}
-	entry, err := s.groups.Entry(ctx, group, "", lineageKey)
-	if err != nil {
-		return nil, err
-	}
-	return decodeLineage(entry.Value, math.MaxUint64) // the present leader has all of its own span
+		return decodeLineage(entry.Value, math.MaxUint64) // the present leader has all of its own span
+	})
 }
 
 // Each implements backup.Groups.

@@ -11,6 +11,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
+	"ursula/core/replication/group"
 	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
@@ -83,8 +84,8 @@ func examine(g *replica.Group, name stream.Name, look func(m *stream.Machine, no
 
 // expire expires or restores a stream if that is due by the leader's clock, which this node may have last heard long ago.
 func (r *reader) expire(ctx context.Context, g *replica.Group, name stream.Name) error {
-	if e, ok := g.Engine.(*forward.Engine); ok {
-		if err := e.Confirm(ctx); err != nil || !needsExpire(g, name) {
+	if r.groups.Clustered() {
+		if err := g.Confirm(ctx); err != nil || !needsExpire(g, name) {
 			return err
 		}
 	}
@@ -104,13 +105,18 @@ func (r *reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest
 }
 
 func (r *reader) read(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (*store.Page, error) {
-	if g.Remote == nil && !g.Current(ctx) {
-		if page := r.history(ctx, g, name, q); page != nil {
-			return page, nil
+	var err error
+	if g.Remote == nil {
+		err = g.Current(ctx)
+	}
+	if group.MissedLeader(err) {
+		if page, err := r.history(ctx, g, name, q); page != nil || err != nil {
+			return page, replica.Unavailable(err)
 		}
-		if err := g.Confirm(ctx); err != nil {
-			return nil, replica.Unavailable(err)
-		}
+		err = g.Confirm(ctx)
+	}
+	if err != nil {
+		return nil, replica.Unavailable(err)
 	}
 	page, err := r.readPage(ctx, g, name, q, false)
 	return page, replica.Unavailable(err)
@@ -119,18 +125,21 @@ func (r *reader) read(ctx context.Context, g *replica.Group, name stream.Name, q
 // history reads below the tail while no leader answers: bytes there never change, so any
 // replica may serve them. Read asks the leader first, without waiting for an election,
 // because the name may have been deleted and recreated with other bytes. history returns
-// nil if the answer needs the leader.
-func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) *store.Page {
-	if !r.groups.Clustered() || q.Now || g.Outdated(ctx, name) {
-		return nil
+// no page if the answer needs the leader.
+func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	if !r.groups.Clustered() || q.Now || ctx.Err() != nil { // a request that has ended has not waited for the leader
+		return nil, nil
+	}
+	if err := g.CheckAlone(ctx); err != nil {
+		return nil, err
 	}
 	page, err := r.readPage(ctx, g, name, q, true)
 	if err == nil && !page.AtTail {
 		page.Info.Unconfirmed = true
-		return page
+		return page, nil
 	}
 	page.Release()
-	return nil
+	return nil, nil
 }
 
 // readPage plans a page. The page already has its bytes that are in memory; it reads the

@@ -70,7 +70,7 @@ func (p *responder) DriveHere(ctx context.Context, name stream.Name, f *stream.F
 // PlanHere implements forward.Node.
 func (p *responder) PlanHere(ctx context.Context, id uint32, q *forward.Query) (stream.Plan, error) {
 	g := p.groups.Get(id)
-	if g == nil || !g.Serves() {
+	if g == nil || !g.Serves() || g.Lags() {
 		return stream.Plan{}, replica.Unavailable(replica.ErrNotHere)
 	}
 	plan, err := p.reader.planFor(ctx, g, q)
@@ -80,7 +80,7 @@ func (p *responder) PlanHere(ctx context.Context, id uint32, q *forward.Query) (
 // ListHere implements forward.Node.
 func (p *responder) ListHere(ctx context.Context, l *forward.List) (forward.Listed, error) {
 	g := p.groups.Get(l.Group)
-	if g == nil || !g.Serves() {
+	if g == nil || !g.Serves() || g.Lags() {
 		return forward.Listed{}, replica.ErrNotHere
 	}
 	return g.List(ctx, *l)

@@ -2,24 +2,23 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"ursula/core/base/backoff"
-	"ursula/core/base/dirty"
 	"ursula/core/node/replica"
+	"ursula/core/replication/forward"
 )
 
-// Standby takes a member's replicas out of service while its disk is stalled, or too full for them to follow their leaders.
-// Requests then go to other nodes, until each replica has caught up again.
+// Standby takes a member's replicas out of service while they lag, or while its disk is stalled or too full for them to follow
+// their leaders. Requests then go to other nodes, until each replica has caught up again.
 type Standby struct {
 	groups   *replica.Set
 	pressed  func() bool // reports whether the disk may refuse entries or snapshots. It may wait for the disk
 	rerouted func(group uint32)
-	resumed  chan struct{} // wakes run
 }
 
 // Suspend suspends each replica whose group has a majority of its voters among the given nodes, and resumes the others. A
@@ -44,61 +43,42 @@ func (s *Standby) Suspend(successors []string) (suspended bool) {
 				s.rerouted(g.ID)
 			}
 		case was:
-			g.Behind.Store(true)
+			g.MarkBehind()
 			g.Raft.Resume()
-			dirty.Wake(s.resumed)
 		}
 	}
 	return suspended
 }
 
-// catchUpPause is the time between two checks whether resumed replicas have caught up.
-const catchUpPause = 100 * time.Millisecond
+// checkPause is the time between two checks whether replicas follow their leaders.
+const checkPause = time.Second
 
-// run returns resumed replicas to service until ctx ends. They would make reads wait before they have caught up, which can
-// take 10 s to begin, because Raft backs off from a follower that did not answer.
-func (s *Standby) run(ctx context.Context) {
-	for {
-		select {
-		case <-s.resumed:
-		case <-ctx.Done():
-			return
-		}
-		for !s.admitCurrent(ctx) && backoff.Sleep(ctx, catchUpPause) == nil {
-		}
-	}
-}
-
-// admitCurrent returns the resumed replicas to service that have caught up, and reports whether all had.
-func (s *Standby) admitCurrent(ctx context.Context) (all bool) {
-	var checks errgroup.Group
-	var behind atomic.Bool
-	checks.SetLimit(replica.GroupsAtOnce)
-	for _, g := range s.groups.All() {
-		if !g.Behind.Load() || g.Raft.Suspended() {
-			continue
-		}
-		checks.Go(func() error {
-			if g.Current(ctx) {
-				g.Behind.Store(false)
-				s.rerouted(g.ID)
-			} else {
-				behind.Store(true)
+// watchLag keeps replica.Group.Lags up to date until ctx ends. A read finds a lag by itself, but those who wait for a replica's
+// events do not.
+func (s *Standby) watchLag(ctx context.Context) {
+	for backoff.Sleep(ctx, checkPause) == nil {
+		var checks errgroup.Group
+		checks.SetLimit(replica.GroupsAtOnce)
+		for _, g := range s.groups.All() {
+			if g.Raft.Suspended() || !g.Serves() && !g.Lags() {
+				continue
 			}
-			return nil
-		})
+			checks.Go(func() error {
+				returned := g.CheckLag(ctx)
+				if returned {
+					s.rerouted(g.ID)
+				}
+				return nil
+			})
+		}
+		_ = checks.Wait()
 	}
-	_ = checks.Wait()
-	return !behind.Load()
 }
 
-// stuckPause is the time between two checks for replicas that cannot follow their leaders.
-const stuckPause = time.Second
-
-// watchStuck keeps replica.Group.Stuck up to date until ctx ends. Reads would wait in vain for such a replica, and its live
-// readers would get nothing. It looks for the effect, because a disk can refuse entries and snapshots in many places.
+// watchStuck keeps replica.Group.Stuck up to date until ctx ends. The node's start would wait in vain for such a replica. It
+// looks for the effect, because a disk can refuse entries and snapshots in many places. Unlike watchLag, it may wait for the disk.
 func (s *Standby) watchStuck(ctx context.Context) {
-	for backoff.Sleep(ctx, stuckPause) == nil {
+	for backoff.Sleep(ctx, checkPause) == nil {
 		var checks errgroup.Group
 		checks.SetLimit(replica.GroupsAtOnce)
 		pressed := s.pressed()
@@ -121,5 +101,6 @@ func (s *Standby) watchStuck(ctx context.Context) {
 // unless a leader confirms reads: no route would answer, and the replica can still serve reads below the tail.
 func isStuck(ctx context.Context, g *replica.Group) bool {
 	applied := g.Raft.Applied()
-	return g.Lags(ctx) && (g.Stuck.Load() || g.Raft.Applied() == applied)
+	err := g.Current(ctx)
+	return errors.Is(err, forward.ErrBehind) && (g.Stuck.Load() || g.Raft.Applied() == applied)
 }

@@ -354,7 +354,7 @@ func TestAFullMemberServesItsHistoryWhileItsLeaderCannotCommit(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		for range 5 {
-			time.Sleep(stuckPause)
+			time.Sleep(checkPause)
 			page, err := full.Read(t.Context(), "v1/a", store.ReadRequest{Max: 1000})
 			if err != nil || !page.Info.Unconfirmed {
 				t.Errorf("want an unconfirmed page, got %+v, %v", page, err)

@@ -22,7 +22,6 @@ import (
 	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/raftsnap"
-	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -40,12 +39,12 @@ type Group struct {
 	Remote    *forward.Remote
 
 	Leaving atomic.Bool // the replica will be dropped if the leader agrees
-	Behind  atomic.Bool // the replica was suspended, and has not caught up since
 	Stuck   atomic.Bool // the replica has stopped following its leader under disk pressure, and has not caught up since
 
-	set   *Set
-	leads atomic.Bool
-	alone atomic.Pointer[time.Time] // when no leader last answered this node
+	set    *Set
+	leads  atomic.Bool
+	alone  atomic.Pointer[time.Time] // when no leader last answered this node
+	behind atomic.Pointer[time.Time] // when the replica was last found behind its leader; nil once it is used again
 
 	mu     iolock.Mutex           // held while waiting for the replica's lock
 	leases map[uint64]*time.Timer // by incarnation
@@ -119,14 +118,14 @@ func (g *Group) SetLeads(leads bool) { g.leads.Store(leads) }
 // IsOpen reports whether g is one of the replicas in its Set.
 func (g *Group) IsOpen() bool { return g.set.Get(g.ID) == g }
 
-// Serves reports whether requests go through this replica. They do while it votes, as far as it knows: before that it
-// has not caught up, and afterwards it gets no more entries. They do not while the node's disk is stalled, or too
-// full for the replica to follow its leader.
+// Serves reports whether requests may go through this replica, and wait for it. They may while it votes, as far as it
+// knows: before that it has not caught up, and afterwards it gets no more entries. They may not while the node's disk is
+// stalled, or too full for the replica to follow its leader. New requests also avoid a replica that Lags.
 func (g *Group) Serves() bool {
 	if !g.set.Clustered() {
 		return true
 	}
-	if g.Raft.Suspended() || g.Behind.Load() {
+	if g.Raft.Suspended() {
 		return false
 	}
 	return g.Leads() || !g.Leaving.Load() && !g.Stuck.Load() && g.Raft.Votes()
@@ -157,39 +156,45 @@ func (g *Group) LimitWait(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, ElectionTimeout)
 }
 
-// Confirm makes the next View linearizable. On a route it does nothing, because the node that is asked confirms.
+// Confirm makes the next View linearizable. On a route it does nothing, because the node that is asked confirms. If the
+// replica lags, Confirm returns forward.ErrBehind, and Through asks the leader. Callers that need this very replica use
+// Engine.Confirm, which waits for it.
 func (g *Group) Confirm(ctx context.Context) error {
 	if g.Remote != nil {
 		return nil
 	}
 	ctx, cancel := g.LimitWait(ctx)
 	defer cancel()
+	confirm := g.Engine.Confirm
+	if e, ok := g.Engine.(*forward.Engine); ok {
+		confirm = e.ConfirmUnlessBehind
+	}
 	span := g.traceConfirm(ctx)
-	err := g.Engine.Confirm(ctx)
+	err := confirm(ctx)
 	if span != nil {
 		span.End(time.Now(), err)
+	}
+	if errors.Is(err, forward.ErrBehind) {
+		g.MarkBehind()
 	}
 	return err
 }
 
-// Current is Confirm for reads that can do without a leader. It does not wait for an election.
-func (g *Group) Current(ctx context.Context) bool {
+// Current is Confirm for a member's reads that can do without a leader. It does not wait for an election.
+func (g *Group) Current(ctx context.Context) error {
 	e, ok := g.Engine.(*forward.Engine)
 	if !ok {
-		return false
+		return group.ErrNoLeader
 	}
 	span := g.traceConfirm(ctx)
-	current := e.Current(ctx)
+	err := e.Current(ctx)
 	if span != nil {
 		span.End(time.Now(), nil)
 	}
-	return current
-}
-
-// Lags reports whether the leader answers, and this replica does not catch up with it soon.
-func (g *Group) Lags(ctx context.Context) bool {
-	e, ok := g.Engine.(*forward.Engine)
-	return ok && e.Lags(ctx)
+	if errors.Is(err, forward.ErrBehind) {
+		g.MarkBehind()
+	}
+	return err
 }
 
 // traceConfirm starts the span of a confirmation. It returns nil if the request is not traced.
@@ -205,30 +210,6 @@ func (g *Group) traceConfirm(ctx context.Context) trace.Span {
 	span := request.Child("confirm", trace.Internal, time.Now())
 	span.Note(trace.Attribute{Key: "ursula.group", Number: int64(g.ID)})
 	return span
-}
-
-// AloneTime is how long Outdated waits for a leader, and then does not ask again, so that a long read does not wait
-// before each page.
-const AloneTime = time.Second
-
-// Outdated reports whether the replica has heard no leader for longer than an election takes although this node can reach
-// one. The replica may have been removed while the node was cut off, and the stream may have been deleted since.
-func (g *Group) Outdated(ctx context.Context, name stream.Name) bool {
-	if alone := g.alone.Load(); g.Raft.Silence() < ElectionTimeout || alone != nil && time.Since(*alone) < AloneTime {
-		return false
-	}
-	asking, cancel := context.WithTimeout(ctx, AloneTime)
-	defer cancel()
-	others := g.set.Route(g.ID).Remote
-	_, err := others.Leader(asking)
-	if err == nil {
-		_, err = others.Plan(asking, &forward.Query{Name: name})
-	}
-	answered := asking.Err() == nil && !errors.Is(Unavailable(err), store.ErrUnavailable)
-	if !answered && ctx.Err() == nil { // otherwise the client has left, and nothing is known
-		g.alone.Store(new(time.Now()))
-	}
-	return answered
 }
 
 // MaxListed limits the streams in one answer of List, and so those that are examined under one lock.

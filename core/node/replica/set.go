@@ -99,9 +99,9 @@ func (s *Set) Get(id uint32) *Group {
 	return nil
 }
 
-// At returns the replica of a group if it serves, and otherwise the route to other nodes.
+// At returns the replica of a group if it serves and does not lag, and otherwise the route to other nodes.
 func (s *Set) At(id uint32) *Group {
-	if g := s.Get(id); g != nil && g.Serves() {
+	if g := s.Get(id); g != nil && g.Serves() && !g.Lags() {
 		return g
 	}
 	return s.Route(id)
@@ -235,13 +235,16 @@ func (s *Set) LeaderOfHome(home string) (id string, here bool) {
 	return id, id == s.o.NodeID
 }
 
-// Through calls ask with s.At(id), and again if a local replica begins or ceases to serve meanwhile. It does not
-// repeat a command that may have taken effect.
+// Through calls ask with s.At(id), and again if the local replica turns out to lag, or begins or ceases to serve
+// meanwhile. It does not repeat a command that may have taken effect.
 func Through[T any](s *Set, id uint32, ask func(*Group) (T, error)) (T, error) {
 	for {
 		g := s.At(id)
 		answer, err := ask(g)
-		if !errors.Is(err, group.ErrShutdown) || errors.Is(err, group.ErrUnknownOutcome) || s.At(id) == g {
+		if !errors.Is(err, group.ErrShutdown) || errors.Is(err, group.ErrUnknownOutcome) {
+			return answer, err
+		}
+		if s.At(id) == g && !errors.Is(err, forward.ErrBehind) { // a replica that was behind may lead by now
 			return answer, err
 		}
 	}
@@ -350,15 +353,17 @@ func (s *Set) Walk(ctx context.Context, visit func(ctx context.Context, id uint3
 	return all.Wait()
 }
 
+// noName is the prefix of no stream and of no metadata entry.
+const noName = "\xff"
+
 // ForAll calls do for all groups, concurrently. If a group splits meanwhile, either do is called for the child too, or the
 // split comes after the call for the parent.
 func (s *Set) ForAll(ctx context.Context, do func(ctx context.Context, id uint32) error) error {
-	const noStream = "\xff" // the prefix of no name
 	return s.Walk(ctx, func(ctx context.Context, id uint32) ([]uint32, error) {
 		if err := do(ctx, id); err != nil {
 			return nil, err
 		}
-		listed, err := s.List(ctx, id, forward.List{Prefix: noStream, First: noStream})
+		listed, err := s.List(ctx, id, forward.List{Prefix: noName, First: noName})
 		return listed.Given, err
 	})
 }

@@ -108,14 +108,14 @@ func TestHistoryWaitsOnceForAHangingLeader(t *testing.T) {
 		for i := range 10 {
 			reads.Go(func() {
 				time.Sleep(time.Duration(i) * 30 * time.Millisecond)
-				if e.Current(t.Context()) {
+				if !errors.Is(e.Current(t.Context()), group.ErrNoLeader) {
 					t.Error("current without an answer")
 				}
 			})
 		}
 		reads.Wait()
 		for range 100 { // the pages of a long read, over several calls
-			if e.Current(t.Context()) {
+			if !errors.Is(e.Current(t.Context()), group.ErrNoLeader) {
 				t.Error("current without an answer")
 			}
 			time.Sleep(100 * time.Millisecond)
@@ -125,7 +125,7 @@ func TestHistoryWaitsOnceForAHangingLeader(t *testing.T) {
 		}
 		close(hangs)
 		synctest.Wait()
-		if !e.Current(t.Context()) {
+		if e.Current(t.Context()) != nil {
 			t.Error("not current with an answer")
 		}
 		time.Sleep(time.Minute)
@@ -133,19 +133,23 @@ func TestHistoryWaitsOnceForAHangingLeader(t *testing.T) {
 }
 
 // Nor do they wait for longer where the leader answers, and this replica does not follow.
-func TestHistoryWaitsOnceForAReplicaThatIsStuck(t *testing.T) {
+func TestAReplicaThatIsStuckIsReportedAsBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, here, there, _ := pair()
 		if err := e.Confirm(t.Context()); err != nil { // it learns the leader's clock
 			t.Fatal(err)
 		}
 		here.stuck, there.at.ReadIndex = true, 1
-		began := time.Now()
-		if e.Current(t.Context()) {
-			t.Error("current with a replica that is stuck")
-		}
-		if took := time.Since(began); took != 250*time.Millisecond {
-			t.Errorf("took %v", took)
+		for _, confirm := range []func(context.Context) error{e.Current, e.ConfirmUnlessBehind} {
+			began := time.Now()
+			if err := confirm(t.Context()); !errors.Is(err, forward.ErrBehind) || time.Since(began) != 250*time.Millisecond {
+				t.Errorf("%v after %v", err, time.Since(began))
+			}
+			impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			if err := confirm(impatient); err == nil || errors.Is(err, forward.ErrBehind) {
+				t.Errorf("a reader that leaves early: %v", err)
+			}
+			cancel()
 		}
 		time.Sleep(time.Minute)
 	})

@@ -230,7 +230,7 @@ func TestALeaderThatCannotApplyRefusesReads(t *testing.T) {
 		go func() { created <- leader.propose(t.Context(), creation()) }()
 		time.Sleep(time.Second)
 		began := time.Now()
-		if leader.engine.Current(t.Context()) || time.Since(began) != 250*time.Millisecond {
+		if leader.engine.Current(t.Context()) == nil || time.Since(began) != 250*time.Millisecond {
 			t.Errorf("a read below the tail went on after %v, want a refusal after 250 ms", time.Since(began))
 		}
 		if err := leader.engine.Confirm(t.Context()); !errors.Is(err, group.ErrNoLeader) {

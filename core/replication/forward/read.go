@@ -13,11 +13,22 @@ import (
 // Confirm implements group.Engine. On a follower it sends the leader a read-index request, and waits until this
 // replica has applied that index. Concurrent reads share the request. While there is no leader, Confirm waits for
 // the election.
-func (e *Engine) Confirm(ctx context.Context) error {
+func (e *Engine) Confirm(ctx context.Context) error { return e.confirmWith(ctx, e.awaitApplied) }
+
+// ConfirmUnlessBehind is Confirm for reads that another node can serve. It returns ErrBehind instead of waiting for a
+// replica that lags.
+func (e *Engine) ConfirmUnlessBehind(ctx context.Context) error {
+	return e.confirmWith(ctx, e.awaitBriefly)
+}
+
+// applyWait waits until this replica has applied a read index, or gives up.
+type applyWait func(ctx context.Context, index uint64) error
+
+func (e *Engine) confirmWith(ctx context.Context, await applyWait) error {
 	var waited retries
 	for {
 		leader, changed := e.leader()
-		err := e.confirm(ctx, leader)
+		err := e.confirm(ctx, leader, await)
 		if err == nil || !group.MissedLeader(err) || !waited.pause(ctx, changed) {
 			return err
 		}
@@ -29,79 +40,90 @@ func (e *Engine) Confirm(ctx context.Context) error {
 
 // historyTimeout is how long Current waits for an unresponsive leader. The limit keeps older data readable during
 // a leader failure. When Current gives up, a read of data before the stream's tail is served from the local replica,
-// without waiting for an election. That is safe even if the replica is behind, because those bytes never change.
+// without waiting for an election. Those bytes never change, but the stream may have been deleted.
 //
 // The timeout does not start anew for each read. It runs from the first call that the leader left unanswered. So once
 // the leader has been unresponsive for this long, further reads do not wait at all.
 const historyTimeout = 250 * time.Millisecond
 
-// Current tries to bring this replica up to date for a linearizable read, and reports whether it succeeded. It is like
-// Confirm, but gives up sooner. It does not wait for an election, and it waits at most historyTimeout for the known
-// leader.
-func (e *Engine) Current(ctx context.Context) bool {
+var errLeaderUnknown = fmt.Errorf("%w: this node knows of none", group.ErrNoLeader)
+
+// Current is like ConfirmUnlessBehind, but gives up sooner. It does not wait for an election, and it waits at most
+// historyTimeout for the known leader.
+func (e *Engine) Current(ctx context.Context) error {
 	if e.Local.Leads() {
 		ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 		defer cancel()
-		return e.Local.Confirm(ctx) == nil
+		return e.Local.Confirm(ctx)
 	}
 	began := time.Now()
 	leader, _ := e.Local.Leader()
 	if leader == "" || leader == e.self {
-		return false
+		return errLeaderUnknown
 	}
 	t := e.readIndex.ask(queueKey{peer: leader}, e.id)
 	if !t.silentSince.IsZero() && t.silentSince.Before(began) {
 		began = t.silentSince
 	}
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout-time.Since(began))
+	asking, cancel := context.WithTimeout(ctx, historyTimeout-time.Since(began))
 	defer cancel()
-	return e.catchUp(ctx, leader, t) == nil
-}
-
-// Lags reports whether another node leads and has sent a read index, which this replica fails to apply within
-// historyTimeout. Unlike a failure of Current, that shows that the leader can serve a read which this replica cannot.
-func (e *Engine) Lags(ctx context.Context) bool {
-	leader, _ := e.Local.Leader()
-	if leader == "" || leader == e.self {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
-	defer cancel()
-	p := e.readIndex.ask(queueKey{peer: leader}, e.id)
-	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
-	return err == nil && a.leads && e.catchUp(ctx, leader, p) != nil
-}
-
-func (e *Engine) confirm(ctx context.Context, leader string) error {
-	if leader != e.self {
-		return e.catchUp(ctx, leader, e.readIndex.ask(queueKey{peer: leader}, e.id))
-	}
-	ctx, cancel := e.await(ctx)
-	defer cancel()
-	return e.Local.Confirm(ctx)
-}
-
-// catchUp waits for the response to a read-index request, and then until this replica has applied the read index. It
-// returns group.ErrNoLeader if the given leader does not respond or no longer leads.
-func (e *Engine) catchUp(ctx context.Context, leader string, p pending) error {
-	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
-	if err != nil {
+	index, err := e.receiveIndex(asking, leader, t)
+	if err != nil || e.Local.Applied() >= index {
 		return err
 	}
+	return e.awaitBriefly(ctx, index)
+}
+
+func (e *Engine) confirm(ctx context.Context, leader string, await applyWait) error {
+	if leader == e.self {
+		ctx, cancel := e.await(ctx)
+		defer cancel()
+		return e.Local.Confirm(ctx)
+	}
+	index, err := e.receiveIndex(ctx, leader, e.readIndex.ask(queueKey{peer: leader}, e.id))
+	if err != nil || e.Local.Applied() >= index {
+		return err
+	}
+	return await(ctx, index)
+}
+
+// receiveIndex waits for the response to a read-index request, passes its commit position to this replica, and returns
+// the read index. It returns group.ErrNoLeader if the given leader does not respond or no longer leads.
+func (e *Engine) receiveIndex(ctx context.Context, leader string, p pending) (uint64, error) {
+	a, err := p.wait(ctx, e.Local.LeaderReplaced(leader))
+	if err != nil {
+		return 0, err
+	}
 	if !a.leads {
-		return fmt.Errorf("%w: node %s does not lead, or does not answer", group.ErrNoLeader, leader)
+		return 0, fmt.Errorf("%w: node %s does not lead, or does not answer", group.ErrNoLeader, leader)
 	}
 	buggify.Delay("forward: between a read index and catching up")
 	e.recordSkew(skew{leader, a.at.Term, a.clock - e.clock()})
 	e.Local.Advance(leader, a.at)
-	if e.Local.Applied() >= a.at.ReadIndex {
-		return nil
+	return a.at.ReadIndex, nil
+}
+
+// ErrBehind reports that the leader can serve a read which this replica cannot. It wraps group.ErrShutdown, after which
+// nodes of all releases ask another replica.
+var ErrBehind = fmt.Errorf("%w here: the replica is behind its leader", group.ErrShutdown)
+
+// lagTimeout is how long a replica may take to apply a read index before it counts as behind.
+const lagTimeout = 250 * time.Millisecond
+
+// awaitBriefly waits until this replica has applied the log up to the given index. It returns ErrBehind after
+// lagTimeout.
+func (e *Engine) awaitBriefly(ctx context.Context, index uint64) error {
+	waiting, cancel := context.WithTimeoutCause(ctx, lagTimeout, ErrBehind)
+	defer cancel()
+	err := e.Local.WaitApplied(waiting, index)
+	if err != nil && context.Cause(waiting) == ErrBehind {
+		return ErrBehind
 	}
-	return e.awaitApplied(ctx, a.at.ReadIndex)
+	return err
 }
 
 const (
-	// applyTimeout is how long a read waits for this replica to apply the read index. After that, Confirm starts over:
+	// applyTimeout is how long Confirm waits for this replica to apply the read index. After that, it starts over:
 	// it looks up the leader, which may have changed meanwhile, and asks it for a new read index.
 	applyTimeout = 2 * time.Second
 	// routeCheckInterval is how often a read that waits for this replica to catch up checks whether the node still uses
