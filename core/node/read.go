@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -146,13 +147,37 @@ func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name
 // others when Advance asks for them.
 func (r *reader) readPage(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest, history bool) (*store.Page, error) {
 	buggify.Delay("node: between confirming and planning a read")
-	plan, err := r.begin(ctx, g, name, q, history)
-	if err != nil {
-		return nil, err
+	return despiteTrims(func() (*store.Page, uint64, error) {
+		plan, err := r.begin(ctx, g, name, q, history)
+		if err != nil {
+			return nil, notPlanned, err
+		}
+		page, err := r.openPage(ctx, g, &plan, q, history)
+		return page, plan.From, err
+	})
+}
+
+// notPlanned is the position of an attempt of despiteTrims that has failed before it had a plan.
+const notPlanned = math.MaxUint64
+
+// despiteTrims repeats an attempt that a trim has overtaken. A plan may begin before what was asked for, to find the start
+// of a message, so only a new plan tells whether that is trimmed. An attempt returns the position at which its plan began,
+// and is repeated only while that moves.
+func despiteTrims[T any](attempt func() (result T, from uint64, err error)) (T, error) {
+	for last := uint64(notPlanned); ; {
+		result, from, err := attempt()
+		if !errors.Is(err, stream.ErrTrimmed) || from == notPlanned || from == last {
+			return result, err
+		}
+		last = from
 	}
+}
+
+// openPage returns the page that begins with a plan, and holds its stream if the plan lacks some of its bytes.
+func (r *reader) openPage(ctx context.Context, g *replica.Group, plan *stream.Plan, q store.ReadRequest, history bool) (*store.Page, error) {
 	buggify.Delay("node: between planning a read and pinning its stream")
 	held := false
-	answer, err := page.New(ctx, &plan, q, func() store.Source {
+	answer, err := page.New(ctx, plan, q, func() store.Source {
 		held = g.Remote == nil
 		return r.newSource(g, plan.Info, history, q.Records)
 	})
@@ -160,7 +185,7 @@ func (r *reader) readPage(ctx context.Context, g *replica.Group, name stream.Nam
 		answer.Copy = r.copyPages
 	}
 	if err == nil && held {
-		if err = checkHeld(g, &plan); err != nil {
+		if err = checkHeld(g, plan); err != nil {
 			answer.Release()
 			return nil, err
 		}
@@ -250,13 +275,18 @@ func (r *reader) planFor(ctx context.Context, g *replica.Group, q *forward.Query
 	if err := g.Confirm(ctx); err != nil {
 		return plan, err
 	}
-	plan, err = r.begin(ctx, g, q.Name, store.ReadRequest{From: q.From, Now: q.Now, Max: q.Max}, false)
-	if err == nil && !page.InMemory(&plan) { // the other node will come back for more
-		buggify.Delay("node: between planning a remote read and leasing its stream")
-		g.Lease(plan.Info.ID)
-		err = checkHeld(g, &plan)
-	}
-	return plan, err
+	return despiteTrims(func() (stream.Plan, uint64, error) {
+		plan, err := r.begin(ctx, g, q.Name, store.ReadRequest{From: q.From, Now: q.Now, Max: q.Max}, false)
+		if err != nil {
+			return plan, notPlanned, err
+		}
+		if !page.InMemory(&plan) { // the other node will come back for more
+			buggify.Delay("node: between planning a remote read and leasing its stream")
+			g.Lease(plan.Info.ID)
+			err = checkHeld(g, &plan)
+		}
+		return plan, plan.From, err
+	})
 }
 
 // planRange answers a query about an incarnation that another node is already reading.

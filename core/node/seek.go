@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync/atomic"
 
+	"ursula/core/base/buggify"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/store"
@@ -39,19 +40,27 @@ func (r *reader) seek(ctx context.Context, name stream.Name, id uint64, at strea
 
 // seekHere asks a local replica. The answer never changes, so the replica only has to catch up if it lacks it.
 func (r *reader) seekHere(ctx context.Context, g *replica.Group, name stream.Name, id uint64, at stream.Seek) (stream.Mark, error) {
-	var f stream.Found
-	var err error
-	look := func(m *stream.Machine) { f, err = m.Seek(name, id, at) }
-	g.View(look)
-	if errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrNotFound) {
-		if err = g.Confirm(ctx); err == nil {
-			g.View(look)
+	return despiteTrims(func() (_ stream.Mark, from uint64, err error) {
+		var f stream.Found
+		look := func(m *stream.Machine) { f, err = m.Seek(name, id, at) }
+		g.View(look)
+		if errors.Is(err, stream.ErrBeyondTail) || errors.Is(err, stream.ErrNotFound) {
+			if err = g.Confirm(ctx); err == nil {
+				g.View(look)
+			}
 		}
-	}
-	switch {
-	case err != nil:
-		return stream.Mark{}, err
-	case f.Source != nil:
+		if err != nil {
+			return stream.Mark{}, notPlanned, err
+		}
+		buggify.Delay("node: between finding the marks of a seek and reading between them")
+		mark, err := r.seekBetween(ctx, g, name, id, f, at)
+		return mark, f.From.Position, err
+	})
+}
+
+// seekBetween completes a seek between the marks that the replica has found.
+func (r *reader) seekBetween(ctx context.Context, g *replica.Group, name stream.Name, id uint64, f stream.Found, at stream.Seek) (_ stream.Mark, err error) {
+	if f.Source != nil {
 		return r.seek(ctx, f.Source.Source, f.Source.SourceID, at)
 	}
 	pages := r.Pages()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -129,8 +130,9 @@ func (w *writer) trim(ctx context.Context, info *stream.Info, from uint64) error
 }
 
 // resolvePosition adds to a trim or a stream snapshot the number of records before its position, and refuses a position
-// inside a message. Bytes below the tail never change, so they can be read before the command is proposed.
-func (w *writer) resolvePosition(ctx context.Context, c *stream.Command) error {
+// inside a message. Bytes below the tail never change, so they can be read before the command is proposed. If another trim
+// removes them meanwhile, it starts over: the position itself may still be retained.
+func (w *writer) resolvePosition(ctx context.Context, c *stream.Command) (err error) {
 	at, ahead := c.Position, stream.ErrBeyondTail
 	switch c.Op {
 	case stream.OpTrim:
@@ -139,23 +141,22 @@ func (w *writer) resolvePosition(ctx context.Context, c *stream.Command) error {
 	default:
 		return nil
 	}
-	info, err := w.reader.Head(ctx, c.Name)
-	switch {
-	case err != nil:
-		return err
-	case info.ID == c.ID && at > info.Tail: // the stream may reach the position before the command arrives
-		return ahead
-	}
-	var records uint64
-	if info.ID == c.ID && at >= info.First { // the state machine has an answer to anything else
-		if records, err = w.reader.recordsBefore(ctx, &info, at); err != nil {
-			return err
+	failed := store.Restart(ctx, w.reader, c.Name, func(info *stream.Info) bool {
+		var records uint64
+		switch {
+		case info.ID != c.ID, at < info.First: // the state machine has an answer to these
+			err = nil
+		case at > info.Tail: // the stream may reach the position before the command arrives
+			err = ahead
+		default:
+			records, err = w.reader.recordsBefore(ctx, info, at)
 		}
-	}
-	if c.Op == stream.OpPublish {
-		c.Snapshot.Records = records
-	} else if info.Counted {
-		c.Before = &records
-	}
-	return nil
+		if c.Op == stream.OpPublish {
+			c.Snapshot.Records = records
+		} else if info.Counted {
+			c.Before = &records
+		}
+		return errors.Is(err, stream.ErrTrimmed)
+	})
+	return cmp.Or(failed, err)
 }
