@@ -86,6 +86,12 @@ func (r *ReadRequest) StartMayMove(old *stream.Info) bool {
 	return r.Earliest && (old.First > 0 || old.Fold.HasContent()) && !old.Closed
 }
 
+// MayBeForSuccessor reports whether r may be for a stream that has replaced the one in an older state. Any offset of
+// another incarnation may be, also of an earlier one, because a fork has the offsets of its source.
+func (r *ReadRequest) MayBeForSuccessor(old *stream.Info) bool {
+	return !r.Now && old.OtherIncarnation(r.From) != 0
+}
+
 // ErrTooLarge refuses a write that some replica of its stream has too little memory for. A retry would fail too.
 var ErrTooLarge = errors.New("the write is too large for the cluster")
 

@@ -49,6 +49,24 @@ func (i *Info) Check(o Offset) error {
 	return ErrForeignOffset
 }
 
+// OtherIncarnation returns the incarnation in a client's offset if this stream and its fold have no such offset, and
+// otherwise 0. Unlike Check, it makes no exception for position 0. It is for copies that may be outdated, to which such
+// an offset suggests that the stream has been recreated.
+func (i *Info) OtherIncarnation(o Offset) uint64 {
+	if o == (Offset{}) || i.InFold(o) {
+		return 0
+	}
+	if resolved := i.Resolve(o); resolved.Legacy() && o.Migrated() {
+		o = resolved
+	} else {
+		o.Incarnation &= 1<<lastDigitShift - 1
+	}
+	if o == i.Written(o.Position) {
+		return 0
+	}
+	return o.Incarnation
+}
+
 // Resume returns the offset at which a client should continue reading, after Check has refused the client's offset o.
 // Check refuses o, for example, if a restore has lost bytes that the client had already read.
 //

@@ -128,10 +128,14 @@ func reaches(info *stream.Info, r *store.ReadRequest) error {
 	if r.Earliest && info.Snapshot == nil {
 		from = info.At(info.First)
 	}
-	switch foreign := !r.Now && info.Check(r.From) != nil; {
-	case foreign && from.Incarnation > info.Present():
-		return errNotYet // of a stream that was made since
-	case foreign, info.Closed:
+	newest := info.Present()
+	if info.Fold != nil {
+		newest = max(newest, info.Fold.ID)
+	}
+	switch {
+	case !r.Now && info.OtherIncarnation(r.From) > newest:
+		return errNotYet // of a stream or a fold that was created since
+	case !r.Now && info.Check(r.From) != nil, info.Closed:
 		return nil
 	case r.Now, from.Position >= info.Tail:
 		return errNotYet

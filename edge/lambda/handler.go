@@ -205,6 +205,10 @@ func (r Reader) Read(ctx context.Context, name stream.Name, request store.ReadRe
 	ctx, cancel := ForBucket(ctx)
 	defer cancel()
 	page, err := r.Archive.Read(ctx, name, request)
+	if !r.Old && !r.Alone && r.mayBeReplaced(ctx, name, &request, page, err) {
+		page.Release()
+		return nil, store.ErrElsewhere
+	}
 	if err == nil && !r.Old && (changes(&page.Info) || !request.Limited && !page.Info.Closed || !r.Alone && request.StartMayMove(&page.Info)) {
 		page.Release()
 		return nil, store.ErrElsewhere
@@ -216,6 +220,19 @@ func (r Reader) Read(ctx context.Context, name stream.Name, request store.ReadRe
 		}
 	}
 	return page, elsewhere(err)
+}
+
+// mayBeReplaced reports whether the archive's page, or its refusal of the offset, may be about the predecessor of the
+// stream that the client reads.
+func (r Reader) mayBeReplaced(ctx context.Context, name stream.Name, request *store.ReadRequest, page *store.Page, err error) bool {
+	switch {
+	case err == nil:
+		return request.MayBeForSuccessor(&page.Info)
+	case errors.Is(err, stream.ErrTrimmed):
+		info, err := r.Archive.Head(ctx, name)
+		return err != nil || request.MayBeForSuccessor(&info)
+	}
+	return errors.Is(err, stream.ErrForeignOffset)
 }
 
 // changes reports whether a node has to know of a read, or may know better than the bucket.

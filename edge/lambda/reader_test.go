@@ -91,3 +91,35 @@ func TestABucketThatSendsNoBytesLeavesTheReadToANode(t *testing.T) {
 		}
 	})
 }
+
+// refusing is an archive whose stream refuses every offset.
+type refusing struct{ known }
+
+func (r refusing) Head(context.Context, stream.Name) (stream.Info, error) { return r.info, nil }
+
+// A recreated stream may be a fork, whose offsets have an earlier incarnation.
+func TestOffsetsOfAnotherStreamGoToANode(t *testing.T) {
+	info := stream.Info{ID: 5, Expiry: stream.Forever(), Closed: true}
+	for name, c := range map[string]struct {
+		from      stream.Offset
+		refusal   error
+		elsewhere bool
+	}{
+		"its start":                {stream.Offset{Incarnation: 5}, nil, false},
+		"its trimmed start":        {stream.Offset{Incarnation: 5}, stream.ErrTrimmed, false},
+		"another's start":          {stream.Offset{Incarnation: 4}, nil, true},
+		"another's start, trimmed": {stream.Offset{Incarnation: 4}, stream.ErrTrimmed, true},
+		"another's middle":         {stream.Offset{Position: 1, Incarnation: 4}, stream.ErrForeignOffset, true},
+	} {
+		a := refusing{known{info, c.refusal}}
+		for _, r := range []Reader{{Archive: a}, {Archive: a, Alone: true}, {Archive: a, Old: true}} {
+			want := c.refusal
+			if c.elsewhere && !r.Alone && !r.Old {
+				want = store.ErrElsewhere
+			}
+			if _, err := r.Read(t.Context(), "v1/s", store.ReadRequest{From: c.from}); !errors.Is(err, want) {
+				t.Errorf("%s, alone %v, old %v: %v, want %v", name, r.Alone, r.Old, err, want)
+			}
+		}
+	}
+}

@@ -130,7 +130,8 @@ func (r *Reader) read(ctx context.Context, b Bucket, at time.Time, name stream.N
 	if err != nil {
 		return nil
 	}
-	if settled := page.Info.Closed || request.Limited && !page.AtTail && !request.StartMayMove(&page.Info); !settled || !r.lives(&page.Info, at) {
+	settled := page.Info.Closed || request.Limited && !page.AtTail && !request.StartMayMove(&page.Info)
+	if !settled || request.MayBeForSuccessor(&page.Info) || !r.lives(&page.Info, at) {
 		page.Release()
 		return nil
 	}

@@ -55,6 +55,7 @@ type row struct {
 	ended                 uint64        // incarnations that have
 	changed               uint64        // incarnation that a client of the edge has changed
 	age                   time.Duration // of the bucket's view; 0: ten seconds
+	from                  uint64        // incarnation of the offset, which is at position 0
 	node                  bool
 }
 
@@ -72,6 +73,8 @@ func TestNodesAreAskedInDoubt(t *testing.T) {
 		"a deletion was missed":     {closed: true, tail: 9, missed: 5 * time.Second, node: true},
 		"made again, told here":     {closed: true, tail: 9, missed: time.Minute, changed: 6, node: true},
 		"changed here":              {limited: true, tail: 11, missed: time.Minute, changed: 5},
+		"from its start":            {closed: true, tail: 9, missed: time.Minute, from: 5},
+		"from another's start":      {closed: true, tail: 9, missed: time.Minute, from: 4, node: true},
 		"the view is old":           {closed: true, tail: 9, missed: time.Hour, age: 3 * time.Minute, node: true},
 		"reads renew it":            {closed: true, tail: 9, ttl: 60, missed: time.Minute, node: true},
 		"reads renew it, limited":   {limited: true, tail: 11, ttl: 60, missed: time.Minute, node: true},
@@ -92,7 +95,7 @@ func TestNodesAreAskedInDoubt(t *testing.T) {
 			if row.changed > 0 {
 				r.Changed("v1/a", row.changed)
 			}
-			page, err := r.Read(t.Context(), "v1/a", store.ReadRequest{Max: 10, Limited: row.limited, Live: row.live})
+			page, err := r.Read(t.Context(), "v1/a", store.ReadRequest{From: stream.Offset{Incarnation: row.from}, Max: 10, Limited: row.limited, Live: row.live})
 			if err != nil || (nodes.asked == 1) != row.node || (page.Info.ID == 6) != row.node || page.Info.Age != 0 {
 				t.Errorf("nodes were asked %d times: %+v, %v", nodes.asked, page, err)
 			}
