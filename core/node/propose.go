@@ -46,6 +46,9 @@ func (p *proposer) Propose(ctx context.Context, id uint32, c *stream.Command) (r
 		if attempts.Note(err); errors.Is(r.Err, stream.ErrMoved) { // if the command was resent, the new group detects a duplicate
 			err = r.Err
 		}
+		if g.Remote != nil && errors.Is(err, group.ErrUnknownOutcome) && c.Resendable() && ctx.Err() == nil && p.groups.At(g.ID) != g {
+			err = group.ErrShutdown // an election returns a lagging replica to use, so Find resends the command through that
+		}
 		return struct{}{}, err
 	})
 	return r, attempts.Outcome(&r, err)

@@ -135,7 +135,7 @@ func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name
 		return nil, err
 	}
 	page, err := r.readPage(ctx, g, name, q, true)
-	if err == nil && !page.AtTail {
+	if err == nil && !page.AtTail && !q.MayBeForSuccessor(&page.Info) {
 		page.Info.Unconfirmed = true
 		return page, nil
 	}

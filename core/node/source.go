@@ -30,7 +30,7 @@ type source struct {
 func (r *reader) newSource(g *replica.Group, info stream.Info, history, records bool) *source {
 	s := &source{reader: r, info: info, history: history}
 	p := r.planner()
-	p.history, p.reading = history, info.ID
+	p.history, p.reading, p.holder = history, info.ID, g
 	if g.Remote == nil {
 		s.held = g
 		g.Pin(info.ID)
@@ -114,9 +114,10 @@ func (s *source) renew(ctx context.Context) {
 type planner struct {
 	groups  *replica.Set
 	objects *cold.Reader
-	history bool      // it waits for no leader
-	reading uint64    // the incarnation that a client reads; 0 for none
-	kept    keptPlans // if nil, each range is asked for
+	history bool           // it waits for no leader
+	reading uint64         // the incarnation that a client reads; 0 for none
+	holder  *replica.Group // the replica or route through which that incarnation is held
+	kept    keptPlans      // if nil, each range is asked for
 }
 
 func (r *reader) planner() planner { return planner{groups: r.groups, objects: r.objects} }
@@ -132,11 +133,29 @@ var errBehind = fmt.Errorf("%w, and the source of the fork is not here yet", gro
 // Plan implements page.Planner. The bytes of an incarnation never change, so a replica only has to catch up if it lacks them.
 func (p planner) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 	return replica.Find(ctx, p.groups, p.groups.GroupOf(r.Name), func(g *replica.Group) (page.Plan, error) {
-		if g.Remote != nil {
-			return p.remote(ctx, g, &r)
+		plan, err := p.through(ctx, g, &r)
+		removed := errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrTrimmed)
+		if !removed || r.ID != p.reading || !p.heldApartFrom(g) {
+			return plan, err
 		}
-		return p.here(ctx, g, &r)
+		held, failed := p.through(ctx, p.holder, &r) // the node has switched between replica and route since the page began
+		if failed != nil {
+			return plan, err
+		}
+		return held, nil
 	})
+}
+
+// heldApartFrom reports whether the incarnation is held through another way to the group than g, and that way still exists.
+func (p planner) heldApartFrom(g *replica.Group) bool {
+	return p.holder != nil && p.holder != g && p.holder.ID == g.ID && (p.holder.Remote != nil || p.holder.IsOpen())
+}
+
+func (p planner) through(ctx context.Context, g *replica.Group, r *page.Range) (page.Plan, error) {
+	if g.Remote != nil {
+		return p.remote(ctx, g, r)
+	}
+	return p.here(ctx, g, r)
 }
 
 func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (plan page.Plan, err error) {
