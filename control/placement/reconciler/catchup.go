@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -86,6 +87,9 @@ func (k *Reconciler) current(ctx context.Context) (placement.View, placement.Sta
 	reports := k.fetch(ctx, ids)
 	p.view = k.awaitTrailing(ctx, view.Compare(reports), began, reports, func(placement.View) bool { return false })
 	p.status = status.WithLag(p.view)
+	for i, m := range p.status.Members { // the logs do not show that a member has begun to stop, or would refuse the next entry
+		p.status.Members[i].Health.Unfit = cmp.Or(m.Health.Unfit, reports[m.ID].Health.Unfit)
+	}
 	return p.view, p.status
 }
 

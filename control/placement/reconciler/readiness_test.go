@@ -110,3 +110,18 @@ func TestARolloutIsBlockedWhileANodeIsDown(t *testing.T) {
 		}
 	})
 }
+
+// An idle group's log does not show that a replica would refuse the next entry.
+func TestTheCurrentStatusShowsWhoHasBecomeUnfit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 6)
+		grow(w)
+		synctest.Wait()
+		w.mu.Lock()
+		w.unfit["3"] = "disk pressure"
+		w.mu.Unlock()
+		if m, _ := w.running["1"].reconciler.CurrentStatus().Member("3"); m.Health.Unfit == "" {
+			t.Error("node 3 counts as fit until the next round")
+		}
+	})
+}
