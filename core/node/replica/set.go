@@ -121,6 +121,12 @@ func (s *Set) Route(id uint32) *Group {
 		g.Remote.CountIn(s.o.Forwarded)
 		g.Remote.Trace(s.o.Tracer)
 		g.Remote.Leave(func() bool { return s.At(g.ID) != g })
+		g.Remote.FollowElections(func() forward.Local {
+			if local := s.Get(g.ID); local != nil && local.Raft != nil {
+				return local.Raft
+			}
+			return nil
+		})
 		routes = append(routes, g)
 	}
 	s.routes.Store(&routes)

@@ -65,6 +65,40 @@ func TestWhatWaitsForAHangingLeaderMovesOn(t *testing.T) {
 	}
 }
 
+// A node whose replica lags uses the route, and still learns of elections. An outdated replica holds nothing up.
+func TestARouteMovesOnFromAHangingLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _, c, calls := remote()
+		here := newLocal("former", false)
+		r.FollowElections(func() forward.Local { return here })
+		if _, err := r.Propose(t.Context(), addition("x")); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		here.elect("b", false)
+		answer := calls.answer
+		calls.answer = func(ctx context.Context, m message) ([]byte, error) {
+			if m.peer == "b" {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return answer(ctx, m)
+		}
+		c.propose = func(context.Context, *stream.Command) (stream.Result, error) {
+			return stream.Result{Next: stream.Offset{Position: 1}}, nil
+		}
+		time.AfterFunc(time.Second, func() {
+			c.elect("c", true)
+			here.elect("c", false)
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 1100*time.Millisecond)
+		defer cancel()
+		if _, err := r.Propose(ctx, numbered(1)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // A command that the group would not know again waits for its own outcome: that
 // another node leads says nothing of it.
 func TestAnAppendIsNotSentTwice(t *testing.T) {

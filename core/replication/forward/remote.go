@@ -29,6 +29,7 @@ type Remote struct {
 	replicas func(group uint32) []string // returns the nodes that have a replica
 	leader   atomic.Pointer[string]      // the cached leader; nil if it must be looked up
 	lookup   singleflight.Group          // merges concurrent lookups of the leader
+	local    func() Local                // set by FollowElections; may be nil
 
 	lateUntil atomic.Pointer[time.Time] // until then, queries go to followers without waiting for the leader
 }
@@ -39,6 +40,23 @@ func NewRemote(id uint32, replicas func(group uint32) []string, plans *Plans) *R
 	return &Remote{sender: sender{id: id, calls: plans.calls, counts: new(Stats)}, plans: plans, replicas: replicas}
 }
 
+// FollowElections registers a callback that returns this node's replica of the group, or nil. A replica that lags still
+// learns of elections, which end the wait for a leader that hangs. Call it before the first request.
+func (r *Remote) FollowElections(local func() Local) { r.local = local }
+
+// replaced returns the channel for send, or nil unless the local replica follows that leader: it may be outdated.
+func (r *Remote) replaced(leader string) <-chan struct{} {
+	if r.local == nil {
+		return nil
+	}
+	if local := r.local(); local != nil {
+		if known, _ := local.Leader(); known == leader {
+			return local.LeaderReplaced(leader)
+		}
+	}
+	return nil
+}
+
 // Propose forwards a command to the leader. It has the contract of Engine.Propose.
 func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.Result, err error) {
 	var attempts Attempts
@@ -47,7 +65,7 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 		return mayRepeat(c, err)
 	}
 	_, err = askLeader(ctx, r, again, func(leader string) (_ struct{}, err error) {
-		result, err = r.send(ctx, leader, nil, rpc.Propose, c)
+		result, err = r.send(ctx, leader, r.replaced(leader), rpc.Propose, c)
 		return struct{}{}, err
 	})
 	return result, attempts.Outcome(&result, err)
@@ -56,7 +74,7 @@ func (r *Remote) Propose(ctx context.Context, c *stream.Command) (result stream.
 // Drive asks the leader to finish creating a fork that is not visible yet. Like Engine.Drive, it does not retry.
 func (r *Remote) Drive(ctx context.Context, name stream.Name, f *stream.Fork) (stream.Result, error) {
 	return askLeader(ctx, r, func(error) bool { return false }, func(leader string) (stream.Result, error) {
-		return r.send(ctx, leader, nil, rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
+		return r.send(ctx, leader, r.replaced(leader), rpc.Drive, &stream.Command{Op: stream.OpActivate, Name: name, Fork: f})
 	})
 }
 
