@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 
 	"ursula/control/membership"
@@ -57,8 +58,13 @@ func behind(followerIndex, leaderIndex uint64) uint64 {
 	return leaderIndex - min(followerIndex, leaderIndex)
 }
 
-// Compare returns the view with the log positions of a newer poll. A member without a report has not caught up.
+// Compare returns the view with the log positions of a newer poll. A member without a report has not caught up. It also
+// notes who has become unfit: the logs do not show that a member has begun to stop, or would refuse the next entry.
 func (v View) Compare(reports map[string]Report) View {
+	v.Members = slices.Clone(v.Members)
+	for i, m := range v.Members {
+		v.Members[i].Health.Unfit = cmp.Or(m.Health.Unfit, reports[m.ID].Health.Unfit)
+	}
 	logs := logsByGroup(reports)
 	v.Groups = slices.Clone(v.Groups)
 	for i, g := range v.Groups {

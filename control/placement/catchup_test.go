@@ -1,6 +1,7 @@
 package placement_test
 
 import (
+	"strings"
 	"testing"
 
 	"ursula/control/placement"
@@ -63,5 +64,31 @@ func TestWhoHasCaughtUp(t *testing.T) {
 				t.Error("the report of an earlier poll counts")
 			}
 		})
+	}
+}
+
+// Of five voters, node 4 trails, and nodes 3 and 5 have the whole log when they become unfit.
+func TestAGroupDoesNotDependOnAnUnfitVoter(t *testing.T) {
+	ids := []string{"1", "2", "3", "4", "5"}
+	v := placement.View{Groups: []placement.Group{{Leader: "1", LeaderReported: true, Voters: ids}}}
+	level, reports := []placement.Log{{Last: 100, Applied: 100}}, map[string]placement.Report{}
+	for _, id := range ids {
+		v.Members = append(v.Members, placement.Member{ID: id, Reachable: true})
+		reports[id] = placement.Report{Logs: level}
+	}
+	reports["4"] = placement.Report{Logs: []placement.Log{{Last: 1}}}
+	if now := v.Compare(reports); now.RolloutBlocked("2") != "" || now.ShouldLinger("2") {
+		t.Error("three fit voters are not enough")
+	}
+	reports["5"] = placement.Report{Logs: level, Health: placement.Health{Unfit: "it is stopping"}}
+	if why := v.Compare(reports).RolloutBlocked("2"); !strings.Contains(why, "node 4") || !strings.Contains(why, "node 5") {
+		t.Errorf("the rollout is blocked by %q", why)
+	}
+	if !v.Compare(reports).ShouldLinger("2") {
+		t.Error("node 2 does not wait for node 4")
+	}
+	reports["3"] = reports["5"]
+	if v.Compare(reports).ShouldLinger("2") {
+		t.Error("node 2 waits for a majority that cannot form")
 	}
 }

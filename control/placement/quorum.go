@@ -78,17 +78,29 @@ func (v View) RolloutBlocked(from string) string {
 		if !m.Reachable || cmp.Or(cmp.Compare(len(m.ID), len(from)), cmp.Compare(m.ID, from)) >= 0 {
 			continue
 		}
-		if i := slices.IndexFunc(v.Groups, func(g Group) bool { return g.needs(m.ID) }); i >= 0 {
-			return fmt.Sprintf("group %d would have no quorum while node %s restarts", v.Groups[i].ID, m.ID)
+		if i := slices.IndexFunc(v.Groups, func(g Group) bool { return v.needs(g, m.ID) }); i >= 0 {
+			g := v.Groups[i]
+			why := fmt.Sprintf("group %d would have no quorum while node %s restarts", g.ID, m.ID)
+			for _, id := range without(g.Voters, m.ID) {
+				if g.LeaderReported && !v.dependable(g, id) {
+					why += "; it cannot depend on node " + id
+				}
+			}
+			return why
 		}
 	}
 	return ""
 }
 
-// needs reports whether the group depends on the given voter. It does if the other voters that have caught up are too
-// few to form a majority.
-func (g Group) needs(id string) bool {
-	return g.votes(id) && !isMajority(g.Voters, func(voter string) bool { return voter != id && g.caughtUp(voter) })
+// dependable reports whether a voter has caught up, and is neither stopping nor under disk pressure.
+func (v View) dependable(g Group, id string) bool {
+	return g.caughtUp(id) && v.member(id).Health.Unfit == ""
+}
+
+// needs reports whether the group depends on the given voter. It does if the other dependable voters are too few to form
+// a majority.
+func (v View) needs(g Group, id string) bool {
+	return g.votes(id) && !isMajority(g.Voters, func(voter string) bool { return voter != id && v.dependable(g, voter) })
 }
 
 // ShouldLinger reports whether a member that is stopping should keep voting for now: some group depends on it, but only
@@ -96,8 +108,8 @@ func (g Group) needs(id string) bool {
 func (v View) ShouldLinger(id string) bool {
 	return slices.ContainsFunc(v.Groups, func(g Group) bool {
 		able := func(voter string) bool {
-			return voter != id && (g.caughtUp(voter) || g.reported(voter) && v.member(voter).Health.Unfit == "")
+			return voter != id && g.reported(voter) && v.member(voter).Health.Unfit == ""
 		}
-		return g.caughtUp(id) && g.needs(id) && isMajority(g.Voters, able)
+		return g.caughtUp(id) && v.needs(g, id) && isMajority(g.Voters, able)
 	})
 }
