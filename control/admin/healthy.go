@@ -223,18 +223,23 @@ func printable(text string) string {
 }
 
 // MayRestart is Healthy, except that members that are locked out of their object store do not stand
-// in the way: a restart is how they get working credentials.
+// in the way: a restart is how they get working credentials. Nor need the member itself have caught up.
 func MayRestart(id string) Goal {
 	return func(s Status) (bool, string) {
+		s = excuseLag(s, id)
 		shared := shareStore(s)
 		return Healthy(excuse(s, func(m placement.MemberStatus) bool { return m.ID == id || shared }))
 	}
 }
 
 // Restarted is like MayRestart, but the member itself must have reached its object store. So a
-// rollout of wrong credentials stops at the first node.
+// rollout of wrong credentials stops at the first node. It must also have caught up, unless it is
+// slow and may never do so. MayRestart then holds back the next member.
 func Restarted(id string) Goal {
 	return func(s Status) (bool, string) {
+		if m, _ := s.Member(id); m.Health.Slow != "" {
+			s = excuseLag(s, id)
+		}
 		shared := shareStore(s)
 		return Healthy(excuse(s, func(m placement.MemberStatus) bool { return m.ID != id && shared }))
 	}
@@ -254,6 +259,17 @@ func excuse(s Status, chosen func(placement.MemberStatus) bool) Status {
 	for i, m := range s.Members {
 		if m.LockedOut() && chosen(m) {
 			s.Members[i].Cold.Unseen = 0
+		}
+	}
+	return s
+}
+
+// excuseLag returns a status in which a member has caught up wherever it is only behind.
+func excuseLag(s Status, id string) Status {
+	s.Members = slices.Clone(s.Members)
+	for i, m := range s.Members {
+		if m.ID == id {
+			s.Members[i].CaughtUp += s.Behind(id)
 		}
 	}
 	return s

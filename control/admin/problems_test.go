@@ -86,3 +86,22 @@ func TestMismatchedVotersAreAProblem(t *testing.T) {
 		t.Errorf("the upgrade that prevents further mismatches waits: %s", why)
 	}
 }
+
+func TestOnlyTheMemberThatIsBehindMayRestart(t *testing.T) {
+	s := threeInS3()
+	check := func(what string, goal admin.Goal, want string) {
+		t.Helper()
+		if _, why := goal(s); why != want {
+			t.Errorf("%s: %s", what, why)
+		}
+	}
+	const allowed, waits = "all is well", "node 3 has caught up in 0 of 1 groups"
+	s.Members[2].CaughtUp, s.Groups[0].Behind = 0, []string{"3"}
+	check("restart the member", admin.MayRestart("3"), allowed)
+	check("go on after it", admin.Restarted("3"), waits)
+	s.Members[2].Health.Slow = "its syncs take 300ms"
+	check("go on after a slow member", admin.Restarted("3"), allowed)
+	check("restart another one", admin.MayRestart("2"), waits)
+	s.Members[1].CaughtUp, s.Groups[0].Behind = 0, []string{"2", "3"}
+	check("restart one of two that are behind", admin.MayRestart("2"), waits)
+}

@@ -58,7 +58,7 @@ func (s *Startup) Pending(v View, replicas int) string {
 		return fmt.Sprintf("joining the cluster: a voter of %d of %d groups", votes, len(v.Groups))
 	case short > 0:
 		return fmt.Sprintf("waiting for %d under-replicated groups to get their voters", short)
-	case behind > 0 && self.Health.Unfit == "": // a member with a full disk cannot catch up, but can still forward requests
+	case behind > 0 && self.Health.Unfit == "" && self.Health.Slow == "": // a full or slow member may never catch up, but forwards requests
 		return fmt.Sprintf("catching up in %d of %d groups", behind, votes)
 	}
 	return ""

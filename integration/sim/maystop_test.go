@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -160,4 +161,61 @@ func (s *scene) keepAppending(through *Server, size int, pause time.Duration) (f
 		cancel()
 		return all.Wait()
 	}
+}
+
+// playWithSlowDisks adds a delay to the syncs of the last nodes of three, while four groups get 40 appends a second.
+func playWithSlowDisks(t *testing.T, nodes int, scenario func(*scene, diskFault)) {
+	for _, delay := range []time.Duration{150 * time.Millisecond, 300 * time.Millisecond} {
+		t.Run(delay.String(), func(t *testing.T) {
+			play(t, scenePlan(3), func(s *scene) {
+				s.write(1)
+				s.must(s.AwaitHealthy())
+				fault := diskFault{of: syncs, delay: delay}
+				for _, n := range s.Nodes()[3-nodes:] {
+					n.addDiskFault(fault)
+				}
+				var appends sync.WaitGroup
+				defer appends.Wait()
+				ctx, cancel := context.WithCancel(context.Background())
+				defer cancel()
+				client := s.client(s.Nodes()[0])
+				appends.Go(func() {
+					for i := 0; sleep(ctx, 25*time.Millisecond); i++ {
+						appends.Go(func() { _, _ = client.Append(ctx, s.writers[i%len(s.writers)].stream, []byte("load")) })
+					}
+				})
+				time.Sleep(20 * time.Second) // until leaderships have moved
+				scenario(s, fault)
+			})
+		})
+	}
+}
+
+func TestASlowNodeCanBeRestartedAndReplaced(t *testing.T) {
+	playWithSlowDisks(t, 1, func(s *scene, _ diskFault) {
+		slow := s.Nodes()[2]
+		s.must(s.Await(admin.MayRestart(slow.ID)))
+		slow.Stop()
+		slow.Start()
+		s.await(func() error { return s.probe("/readyz", 200, "ready", slow) })
+		s.must(s.Await(admin.Restarted(slow.ID), slow))
+		successor := s.AddNode()
+		successor.SetPeers(s.Nodes()[0], successor)
+		successor.Start()
+		s.must(s.ReplaceNode(slow, successor))
+	})
+}
+
+func TestASlowNodeCanBeRemoved(t *testing.T) {
+	playWithSlowDisks(t, 1, func(s *scene, _ diskFault) { s.must(s.RemoveMember(s.Nodes()[2])) })
+}
+
+func TestAClusterOfSlowDisksIsHealthyAndGrows(t *testing.T) {
+	playWithSlowDisks(t, 3, func(s *scene, fault diskFault) {
+		s.must(s.AwaitHealthy())
+		added := s.AddNode()
+		added.addDiskFault(fault)
+		s.must(s.AddMember(added))
+		s.must(s.AwaitHealthy())
+	})
 }

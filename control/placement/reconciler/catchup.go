@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -18,9 +17,10 @@ const (
 	// catchUpTime is how long a replica may take to get what its group had committed at a poll, and still count as caught
 	// up. An orderly stop may delay appends by a second, and the other half is for a leadership transfer.
 	catchUpTime = 500 * time.Millisecond
-	// The pause before a member that trails is asked again grows fourfold. The last answer has a third of catchUpTime.
-	firstRecheck = 4 * time.Millisecond
-	lastRecheck  = 256 * time.Millisecond
+	// A member that trails is asked again at times that grow fourfold, from firstRecheck to catchUpTime.
+	firstRecheck = catchUpTime / 64
+	// lastAnswerTime is how long the answer to the last recheck may take.
+	lastAnswerTime = 150 * time.Millisecond
 )
 
 // awaitTrailing gives the replicas that trail in a view catchUpTime, and returns the view with the outcome. The view
@@ -32,10 +32,11 @@ func (k *Reconciler) awaitTrailing(
 	if time.Since(began) > catchUpTime && waits() { // the wait for a silent member must not count in favor of the others
 		v = v.Compare(k.fetch(ctx, slices.Sorted(maps.Keys(reports))))
 	}
-	ctx, cancel := context.WithTimeout(ctx, catchUpTime)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTime+lastAnswerTime)
 	defer cancel()
-	for pause := firstRecheck; pause <= lastRecheck && waits(); pause *= 4 {
-		if backoff.Sleep(ctx, pause) != nil {
+	polled := time.Now()
+	for due := firstRecheck; due <= catchUpTime && waits(); due *= 4 {
+		if backoff.Sleep(ctx, due-time.Since(polled)) != nil {
 			break
 		}
 		v = v.Recheck(k.fetch(ctx, v.Trailing()))
@@ -87,8 +88,8 @@ func (k *Reconciler) current(ctx context.Context) (placement.View, placement.Sta
 	reports := k.fetch(ctx, ids)
 	p.view = k.awaitTrailing(ctx, view.Compare(reports), began, reports, func(placement.View) bool { return false })
 	p.status = status.WithLag(p.view)
-	for i, m := range p.status.Members { // the logs do not show that a member has begun to stop, or would refuse the next entry
-		p.status.Members[i].Health.Unfit = cmp.Or(m.Health.Unfit, reports[m.ID].Health.Unfit)
+	for i, m := range p.view.Members {
+		p.status.Members[i].Health.Unfit = m.Health.Unfit
 	}
 	return p.view, p.status
 }
