@@ -45,7 +45,7 @@ type Host struct {
 	workers   *sync.WaitGroup
 	counts    *ClusterStats
 	memory    *raftgroup.Memory // may be nil
-	ticker    *group.Ticker
+	ticker    *group.Ticker     // nil on a standalone node, which has no traffic between servers to save
 
 	changing  keyed.Mutex[uint32] // held while a group's replica opens or is dropped
 	undeleted sync.Map            // by group: a dropped replica whose snapshot may remain, so that its tables do, too

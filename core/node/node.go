@@ -281,7 +281,6 @@ func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 	n.host = &Host{
 		o: o, directory: n.directory, id: id, groups: n.groups, slots: slots, journal: n.journal, store: n.store,
 		proposer: n.proposer, indexer: n.indexer, notifier: events, workers: &n.workers, counts: &n.counts, memory: n.ceiling().replayMemory(),
-		ticker: group.NewTicker(o.Cluster != nil, o.SleepUntil),
 	}
 	n.splitter = routing.NewSplitter(routing.SplitterOptions{
 		Table: slots, Record: n.ClusterMetadata(routing.RecordKey), Host: splitHost{n.host},
@@ -290,6 +289,7 @@ func (n *Node) wireHost(id datadir.Identity, slots *routing.Table) {
 	n.host.splitter = n.splitter
 	n.standby = &Standby{groups: n.groups, pressed: n.journal.mayRefuse, rerouted: events.rerouted.Mark}
 	if c := o.Cluster; c != nil {
+		n.host.ticker = group.NewTicker(o.SleepUntil)
 		n.host.readIndex, events.notices = forward.NewReadIndex(n.responder, c.Calls), forward.NewNotices(n.responder, c.Calls, n.groups.Others)
 	}
 }

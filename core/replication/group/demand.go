@@ -5,6 +5,8 @@ import "time"
 const (
 	// sampleSize is the number of appends over which a rate is measured, to about a tenth.
 	sampleSize = 128
+	// busySample is the longest that a sample takes on a busy node.
+	busySample = sampleSize * time.Second / busyRate
 	// trustedSamples is the number of samples with ticks after which the rate is measured without them again.
 	trustedSamples = 64
 
@@ -14,8 +16,6 @@ const (
 // demand decides whether a node ticks. It does while appends arrive at the busy rate, unless ticks lower their rate by a third.
 // They then come from closed loops that write to many streams in turn, and the next trial is after a pause.
 type demand struct {
-	busy time.Duration // the longest that a sample takes on a busy node
-
 	count    int           // appends in the current sample
 	began    time.Time     // of that sample
 	samples  int           // completed in time, in a row
@@ -26,10 +26,6 @@ type demand struct {
 	resuming time.Time     // when that pause ends
 }
 
-func newDemand(busyRate int) demand {
-	return demand{busy: sampleSize * time.Second / time.Duration(busyRate), began: time.Now()}
-}
-
 // add counts appends, and reports whether they should wait for a tick.
 func (d *demand) add(appends int, now time.Time) bool {
 	took := now.Sub(d.began)
@@ -38,7 +34,7 @@ func (d *demand) add(appends int, now time.Time) bool {
 		d.pause = min(max(2*d.pause, firstPause), longestPause)
 		d.allowed, d.resuming = 0, now.Add(d.pause)
 		d.count, d.began, d.samples = 0, now, 0
-	case d.allowed == 0 && took > d.busy:
+	case d.allowed == 0 && took > busySample:
 		d.count, d.began, d.samples = 0, now, 0
 	case d.count >= sampleSize:
 		d.endSample(took*sampleSize/time.Duration(d.count), now)

@@ -8,18 +8,16 @@ import (
 	"ursula/core/stream"
 )
 
-// The least time between the ticks of a standalone node, and of a member, whose entries cost more. An append waits half as long
-// on average.
-const tickAlone, tickMember = 3 * time.Millisecond, 5 * time.Millisecond
-
-// A node is busy from so many appends a second to the groups that it leads: ticks then save enough to be worth their delay.
-// In a cluster, three replicas work for each entry.
-const busyAlone, busyMember = 810, 810 / 3
+const (
+	// tickEvery is the least time between two ticks. An append waits half as long on average.
+	tickEvery = 5 * time.Millisecond
+	// A node is busy from so many appends a second to the groups that it leads: ticks then save enough to be worth their delay.
+	busyRate = 270
+)
 
 // Ticker bounds the rate of log entries on a node that is busy with many slow writers, such as those of AI tokens. Their
 // appends wait for the next tick, so that they share entries, packets and syncs. One Ticker serves all batchers of a node.
 type Ticker struct {
-	every   time.Duration
 	sleep   func(until time.Time)
 	answers answers
 
@@ -29,13 +27,9 @@ type Ticker struct {
 	waiting []*Batcher // for the next tick, each once
 }
 
-// NewTicker returns the ticker of a standalone node, or of a member of a cluster. sleep should not return late.
-func NewTicker(member bool, sleep func(until time.Time)) *Ticker {
-	every, busy := tickAlone, busyAlone
-	if member {
-		every, busy = tickMember, busyMember
-	}
-	return &Ticker{every: every, sleep: sleep, answers: newAnswers(), demand: newDemand(busy)}
+// NewTicker returns the ticker of a member of a cluster. sleep should not return late.
+func NewTicker(sleep func(until time.Time)) *Ticker {
+	return &Ticker{sleep: sleep, answers: newAnswers(), demand: demand{began: time.Now()}}
 }
 
 // holds records the arrival of proposals, and reports whether they may wait for the next tick. A nil Ticker holds nothing.
@@ -73,7 +67,7 @@ func (t *Ticker) await(b *Batcher) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.waiting = append(t.waiting, b); len(t.waiting) == 1 {
-		go t.run(t.last.Add(t.every))
+		go t.run(t.last.Add(tickEvery))
 	}
 }
 

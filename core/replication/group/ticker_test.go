@@ -33,7 +33,7 @@ func withTicks(t *testing.T, test func(*testing.T, *ticked)) {
 			time.Sleep(commitTime)
 			return b.log.submit(entry)
 		})
-		b.Tick(group.NewTicker(true, func(until time.Time) { time.Sleep(time.Until(until)) }))
+		b.Tick(group.NewTicker(func(until time.Time) { time.Sleep(time.Until(until)) }))
 		defer time.Sleep(2 * time.Second) // for the last tick and the check for a stall
 		defer b.Close()
 		test(t, b)
