@@ -26,7 +26,7 @@ func Compare(ctx context.Context, w Workload, targets []Target, rounds int, opts
 	return results, nil
 }
 
-func inTurn(targets []Target, round int) []Target {
+func inTurn[T any](targets []T, round int) []T {
 	if round%2 == 0 {
 		return targets
 	}
@@ -62,7 +62,15 @@ func runsOf(results []Result, target string) (runs []Result) {
 // machine does from one round to the next does not come into it. There is none if no round has
 // both.
 func Ratio(results []Result, target, base, figure string) (ratio float64, found bool) {
-	var ratios []float64
+	ratios := Ratios(results, target, base, figure)
+	if len(ratios) == 0 {
+		return 0, false
+	}
+	return median(ratios), true
+}
+
+// Ratios returns the rounds' ratios in ascending order.
+func Ratios(results []Result, target, base, figure string) (ratios []float64) {
 	of, beside := runsOf(results, target), runsOf(results, base)
 	for i := range min(len(of), len(beside)) {
 		f, measured := of[i].Figure(figure)
@@ -71,10 +79,8 @@ func Ratio(results []Result, target, base, figure string) (ratio float64, found 
 			ratios = append(ratios, f.Value/g.Value)
 		}
 	}
-	if len(ratios) == 0 {
-		return 0, false
-	}
-	return median(ratios), true
+	slices.Sort(ratios)
+	return ratios
 }
 
 // medianOf merges the runs of one target.
@@ -82,7 +88,8 @@ func medianOf(runs []Result) Result {
 	m := runs[0]
 	m.Figures = nil
 	m.Errors = make(map[string]int64)
-	for _, f := range runs[0].Figures {
+	fullest := slices.MaxFunc(runs, func(a, b Result) int { return len(a.Figures) - len(b.Figures) })
+	for _, f := range fullest.Figures {
 		var values []float64
 		for _, r := range runs {
 			if g, found := r.Figure(f.Name); found {

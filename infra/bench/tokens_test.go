@@ -5,6 +5,8 @@ import (
 	"compress/gzip"
 	"errors"
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -81,26 +83,67 @@ func TestAcknowledgementsAreCountedAndRefusalsAreErrors(t *testing.T) {
 	}
 }
 
+// climb returns the median of nine rounds of a staircase.
+func climb(passes func(rate float64) bool) float64 {
+	s := newStaircase(4000)
+	var peaks []float64
+	for range 9 {
+		for s.steps < 6 {
+			s.record(passes(s.rate))
+		}
+		peaks = append(peaks, s.takeMean())
+	}
+	return median(peaks)
+}
+
 func TestThePeakIsFoundDespiteAStall(t *testing.T) {
-	for _, capacity := range []int{700, 3999, 4000, 11_000} {
-		for stall := range 10 {
+	for _, capacity := range []float64{700, 3999, 4000, 11_000} {
+		for stall := range 20 {
 			trial := 0
-			passed, failed, err := searchPeak(4000, 30, func(rate int) (bool, error) {
+			peak := climb(func(rate float64) bool {
 				trial++
-				return rate <= capacity && trial != stall, nil
+				return rate <= capacity && trial != stall
 			})
-			if err != nil || passed > capacity || failed <= capacity || float64(failed) > peakResolution*float64(passed) {
-				t.Errorf("capacity %d, trial %d stalls: between %d and %d, %v", capacity, stall, passed, failed, err)
+			if math.Abs(peak/capacity-1) > 0.03 {
+				t.Errorf("capacity %.0f, trial %d stalls: %.0f", capacity, stall, peak)
 			}
 		}
 	}
 }
 
-func TestTheSearchForThePeakEnds(t *testing.T) {
-	for capacity, want := range map[int]int{0: 0, 2100: 2048, 1e9: 6250} {
-		if passed, _, _ := searchPeak(4000, 3, func(rate int) (bool, error) { return rate <= capacity, nil }); passed != want {
-			t.Errorf("capacity %d: %d, want %d", capacity, passed, want)
+// The machine's speed varies by a tenth between trials, and one trial in twenty stalls.
+func TestThePeakShowsATenthOnANoisyMachine(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	peak := func(capacity float64) float64 {
+		return climb(func(rate float64) bool { return rate <= capacity*(1+random.NormFloat64()/10) && random.IntN(20) > 0 })
+	}
+	for range 20 {
+		if ratio := peak(9000) / peak(10_000); ratio <= 0.8 || ratio >= 1 {
+			t.Errorf("a ratio of 0.9 was measured as %.2f", ratio)
 		}
+	}
+}
+
+func TestAStaircaseFollowsAMachineThatDoublesItsSpeed(t *testing.T) {
+	s := newStaircase(4000)
+	for range 12 {
+		s.record(s.rate <= 4000)
+	}
+	for range 6 {
+		s.record(s.rate <= 8000)
+	}
+	if s.rate < 7000 {
+		t.Errorf("a round later, the rate is %.0f", s.rate)
+	}
+}
+
+func TestTheSearchForThePeakEnds(t *testing.T) {
+	s := peakSearch{stairs: newStaircase(4000)}
+	for range 20 {
+		s.stairs.record(false)
+	}
+	if s.trial(t.Context()) == nil {
+		t.Errorf("the search continues at %.0f a second", s.stairs.rate)
 	}
 }
 

@@ -89,7 +89,7 @@ ursula() {
 serve() { ursula "$1" serve --data "$work/$1" "${@:2}" ${BENCH_FLAGS:-}; }
 member() { serve "$@" --node-id "$1" --cluster-listen "$(address "$1" 2)"; }
 standalone() { serve "$@" && ready "$1"; }
-edge() { ursula "$1" edge --nodes "$(joined cluster_address 1 2 3)" "${@:2}" && ready "$1"; }
+edge() { ursula "$1" edge --nodes "${edge_nodes:-$(joined cluster_address 1 2 3)}" "${@:2}" && ready "$1"; }
 
 cluster() {
     local id ids

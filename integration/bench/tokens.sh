@@ -1,33 +1,33 @@
 # shellcheck shell=bash
-# The part that streams tokens. The variants take turns, and each turn has new servers.
+# The part that streams tokens. The servers of all variants stay up, and take turns.
 source integration/bench/helpers.sh
 
-# start_variant NAME sets $peers to the variant's target, or leaves it empty. Ursula has S3, tokens and TLS between servers.
+# start_variant NAME N starts servers with the numbers N to N+3. It sets $peers to the variant's target, or leaves it empty.
+# Ursula has S3, tokens and TLS between servers.
 start_variant() {
     local binary=$binary BENCH_FLAGS=${BENCH_FLAGS:-} tls common=(--auth tokens --auth-tokens "$work/tokens.toml" --sse-rotate 1h)
+    local ids=("$2" $(($2 + 1)) $(($2 + 2))) front=$(($2 + 3))
     if [[ $1 == old-* ]]; then binary=$OLD BENCH_FLAGS=''; fi
     peers=()
-    URSULA_TOKEN=$("$binary" token new --file "$work/tokens.toml" --subject bench 2>/dev/null)
-    export URSULA_TOKEN
-    mapfile -t tls < <(certificate node /CN=node)
+    mapfile -t tls < <(certificate "$1-node" /CN=node)
     case $1 in
     direct | old-direct)
-        with_s3 tokens cluster '1 2 3' "${common[@]}" "${tls[@]}"
-        peers=("$(target "$1" 1 2 3)")
+        with_s3 "$1" cluster "${ids[*]}" "${common[@]}" "${tls[@]}"
+        peers=("$(target "$1" "${ids[@]}")")
         ;;
     edge | old-edge)
-        with_s3 tokens cluster '1 2 3' "${common[@]}" "${tls[@]}"
-        mapfile -t tls < <(certificate edge /OU=ursula-edge/CN=edge)
-        with_s3 tokens edge 4 "${common[@]}" "${tls[@]}"
-        peers=("$(target "$1" 4),$(joined process 1 2 3)")
+        with_s3 "$1" cluster "${ids[*]}" "${common[@]}" "${tls[@]}"
+        mapfile -t tls < <(certificate "$1-edge" /OU=ursula-edge/CN=edge)
+        edge_nodes=$(joined cluster_address "${ids[@]}") with_s3 "$1" edge "$front" "${common[@]}" "${tls[@]}"
+        peers=("$(target "$1" "$front"),$(joined process "${ids[@]}")")
         ;;
     single | old-single)
-        with_s3 tokens standalone 1 "${common[@]}"
-        peers=("$(target "$1" 1)")
+        with_s3 "$1" standalone "$2" "${common[@]}"
+        peers=("$(target "$1" "$2")")
         ;;
-    jetstream) route_certificate=node jetstream "$1" 2m 3 1 2 3 ;;
-    jetstream-synced) route_certificate=node jetstream "$1" always 3 1 2 3 ;;
-    electric) electric 1 ;;
+    jetstream) route_certificate=$1-node jetstream "$1" 2m 3 "${ids[@]}" ;;
+    jetstream-synced) route_certificate=$1-node jetstream "$1" always 3 "${ids[@]}" ;;
+    electric) electric "$2" ;;
     *) die "$1 is not a variant: see integration/README.md" ;;
     esac
 }
@@ -37,6 +37,7 @@ figures_of() {
     local figure
     for figure in $figures; do
         case $figure:$1 in
+        traffic:direct) echo "$figure" ;;
         traffic:* | peak:*single | peak:electric) ;;
         bytes:* | browser:*) if [[ $1 == *direct || $1 == *edge ]]; then echo "$figure"; fi ;;
         *) echo "$figure" ;;
@@ -44,27 +45,40 @@ figures_of() {
     done
 }
 
-# variant_turn VARIANT COMMAND ARGUMENTS... runs bin/tokens on new servers.
+# variant_turn VARIANT COMMAND ARGUMENTS... runs bin/tokens on the variant's servers.
 variant_turn() {
-    start_variant "$1"
-    if ((${#peers[@]} > 0)); then
-        run_tokens "$1" "$2" "${peers[@]}" -cluster-port={"$(port 1 2)","$(port 2 2)","$(port 3 2)"} "${@:3}"
-    fi
-    reset
+    local id=${first_ids[$1]}
+    run_tokens "$1" "$2" "${targets[$1]}" -cluster-port={"$(port "$id" 2)","$(port $((id + 1)) 2)","$(port $((id + 2)) 2)"} "${@:3}"
 }
 
+# The peak comes last, because it leaves the servers with background work.
 part_tokens() {
-    rounds=5 warmup=1200ms duration=2s remote_s3=1 figures=${BENCH_FIGURES:-rate-400 rate-2000 bytes browser peak traffic} variants=()
+    rounds=9 warmup=1200ms duration=2s remote_s3=1 figures=${BENCH_FIGURES:-rate-400 rate-2000 bytes browser peak traffic}
+    local variants=() peak_targets=()
+    local -A targets first_ids
+    URSULA_TOKEN=$("$binary" token new --file "$work/tokens.toml" --subject bench 2>/dev/null)
+    export URSULA_TOKEN
     for variant in ${BENCH_VARIANTS:-old-direct direct jetstream jetstream-synced edge old-edge single electric}; do
-        if [[ $variant != old-* || ${OLD:-} ]] && [[ $(figures_of "$variant") ]]; then variants+=("$variant"); fi
+        if [[ $variant == old-* && ! ${OLD:-} || ! $(figures_of "$variant") ]]; then continue; fi
+        first_ids[$variant]=$((1 + 4 * ${#variants[@]}))
+        start_variant "$variant" "${first_ids[$variant]}"
+        if ((${#peers[@]} == 0)); then continue; fi
+        variants+=("$variant")
+        targets[$variant]=${peers[0]}
+        if [[ $(figures_of "$variant") == *peak* ]]; then peak_targets+=("${peers[0]}"); fi
     done
     for round in $(each_round); do
         for variant in $(in_turn "$round" "${variants[@]}"); do
+            mapfile -t selected < <(figures_of "$variant" | grep -vx -e peak -e traffic)
+            if ((${#selected[@]} == 0)); then continue; fi
             echo "round $round, at $SECONDS s: $variant"
-            mapfile -t selected < <(figures_of "$variant")
             variant_turn "$variant" measure -round "$round" "${selected[@]}"
         done
     done
-    if [[ $figures == *traffic* ]]; then variant_turn direct traffic -version "$("$binary" version | head -n 1)"; fi
+    if [[ $figures == *traffic* && ${targets[direct]:-} ]]; then variant_turn direct traffic -version "$("$binary" version | head -n 1)"; fi
+    if ((${#peak_targets[@]} > 0)); then
+        echo "peaks, at $SECONDS s"
+        run_tokens peak peak -rounds "${BENCH_ROUNDS:-$rounds}" "${peak_targets[@]}"
+    fi
     if ((${#variants[@]} > 0)); then bin/tokens summary "$results"; fi
 }

@@ -155,11 +155,12 @@ func Tokens() []Goal {
 	list := []Goal{
 		peak("three nodes / JetStream's default", "direct", "jetstream", 1.3),
 		peak("three nodes / JetStream with syncs", "direct", "jetstream-synced", 3),
-		peak("direct / OLD", "direct", "old-direct", 1.2),
-		peak("through an edge / OLD", "edge", "old-edge", 1.2),
+		peak("direct / OLD", "direct", "old-direct", 1),
+		peak("through an edge / OLD", "edge", "old-edge", 1),
 		cpu("direct / OLD", "direct", "old-direct", 0.7),
 		cpu("through an edge / OLD", "edge", "old-edge", 0.7),
-		cpu("one node / Electric", "single", "electric", 1),
+		cpu("one node / Electric", "single", "electric", 0),
+		{What: "median delivery at 2,000 a second, one node / Electric", Of: Measure{"rate-2000", "single", "delivery p50"}, Against: "electric", Bound: 1.3},
 		{What: "bytes between servers for a token of 50 B at 1,000 a second", Of: Measure{"bytes", "direct", "bytes between servers"}, Bound: 600},
 		{What: "bytes to a browser for such a token", Of: Measure{"browser", "direct", "bytes to a browser"}, Bound: 80},
 	}

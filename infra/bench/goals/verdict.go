@@ -16,6 +16,7 @@ type Verdict struct {
 	Limit    bench.Figure // what the bound comes to with the figure beside it
 	Measured bench.Figure
 	Medians  [2]bench.Figure // of both targets, if Measured is a ratio
+	Ratios   []float64       // of the rounds in ascending order, if Measured is a ratio
 	Missing  string          // why there is no measured figure or no limit, "" if there are
 	Stolen   []string        // shares of CPU time that the hypervisor took, for each target that has one
 	Errors   int64           // of the run; then its figures do not count
@@ -80,6 +81,7 @@ func (v Verdict) asRatio(runs Runs) Verdict {
 		return v
 	}
 	v.Errors += errors
+	v.Ratios = bench.Ratios(runs[v.Of.Run], v.Of.Target, v.Against, v.Of.Figure)
 	v.Medians = [2]bench.Figure{v.Measured, other}
 	v.Measured, v.Limit = bench.Figure{Value: ratio}, bench.Figure{Value: v.Bound}
 	return v
@@ -120,9 +122,18 @@ func (v Verdict) measured() string {
 		return v.Missing
 	}
 	if v.Against != "" {
-		return fmt.Sprintf("%s (%s against %s)", v.Measured, v.Medians[0], v.Medians[1])
+		return fmt.Sprintf("%s (%s against %s%s)", v.Measured, v.Medians[0], v.Medians[1], v.spread())
 	}
 	return v.Measured.String()
+}
+
+// spread describes how the rounds' ratios vary, if there are enough of them for quartiles.
+func (v Verdict) spread() string {
+	r, last := v.Ratios, len(v.Ratios)-1
+	if last < 4 {
+		return ""
+	}
+	return fmt.Sprintf("; quartiles %.2f and %.2f, range %.2f to %.2f", r[last/4], r[last-last/4], r[0], r[last])
 }
 
 func (v Verdict) word() string {

@@ -1,6 +1,7 @@
 // Command tokens is the program behind integration/bench/tokens.sh. It is not released, so its flags may change.
 //
 //	tokens measure FLAGS FIGURE...      measures one target, and writes a report for each figure
+//	tokens peak FLAGS                   measures the peaks of several targets in turns, and writes one report
 //	tokens traffic FLAGS                writes the traffic of several sizes of append to traffic.json
 //	tokens summary DIRECTORY            prints the medians of the reports, and the goals
 //	tokens compare DIRECTORY RUN BASE  prints all figures of one run, with their ratios to those of the target BASE
@@ -31,12 +32,15 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	switch {
-	case len(args) > 1 && (args[0] == "measure" || args[0] == "traffic"):
+	case len(args) > 1 && (args[0] == "measure" || args[0] == "peak" || args[0] == "traffic"):
 		s, figures, err := parse(args[1:])
 		if err != nil {
 			return err
 		}
-		if args[0] == "traffic" {
+		switch args[0] {
+		case "peak":
+			return s.reportPeaks(ctx)
+		case "traffic":
 			return s.writeTraffic(ctx)
 		}
 		for _, figure := range figures {
@@ -55,22 +59,24 @@ func run(ctx context.Context, args []string) error {
 		}
 		return summarize(os.Stdout, runs)
 	}
-	return errors.New("usage: tokens measure FLAGS FIGURE... | traffic FLAGS | summary DIRECTORY | compare DIRECTORY RUN BASE")
+	return errors.New("usage: tokens measure FLAGS FIGURE... | peak FLAGS | traffic FLAGS | summary DIRECTORY | compare DIRECTORY RUN BASE")
 }
 
-// settings are those of one target's turn.
+// settings are the flags of the commands that measure.
 type settings struct {
-	target       bench.Target
-	clusterPorts []int
-	opts         bench.Options
-	dir, version string
-	round        int
+	targets       []bench.Target
+	target        bench.Target // the first
+	clusterPorts  []int
+	opts          bench.Options
+	dir, version  string
+	round, rounds int
 }
 
 func parse(args []string) (s settings, rest []string, err error) {
 	flags := flag.NewFlagSet("tokens", flag.ExitOnError)
-	flags.Func("target", "the servers, as for `ursula bench compare`", func(spec string) (err error) {
-		s.target, err = bench.ParseTargetSpec(spec)
+	flags.Func("target", "the servers, as for `ursula bench compare`; peak takes several", func(spec string) error {
+		t, err := bench.ParseTargetSpec(spec)
+		s.targets = append(s.targets, t.WithToken(os.Getenv("URSULA_TOKEN")))
 		return err
 	})
 	flags.Func("cluster-port", "a port at which a server accepts the others; repeat for each", func(text string) error {
@@ -79,15 +85,16 @@ func parse(args []string) (s settings, rest []string, err error) {
 		return err
 	})
 	flags.DurationVar(&s.opts.Warmup, "warmup", time.Second, "load before each window, so that servers adapt to it; a quarter of it for the peak")
-	flags.DurationVar(&s.opts.Duration, "duration", 2*time.Second, "length of a window; those of the peak and of bytes are half as long")
+	flags.DurationVar(&s.opts.Duration, "duration", 2*time.Second, "length of a window; half of it for bytes, and a quarter for the peak")
 	flags.StringVar(&s.dir, "results", ".", "directory of the reports")
 	flags.StringVar(&s.version, "version", "", "the servers' version, for traffic.json")
 	flags.IntVar(&s.round, "round", 1, "number of the round")
+	flags.IntVar(&s.rounds, "rounds", 9, "number of rounds of the peak")
 	_ = flags.Parse(args) // it exits on errors
-	if s.target.Name == "" {
+	if len(s.targets) == 0 {
 		return s, nil, errors.New("-target is missing")
 	}
-	s.target = s.target.WithToken(os.Getenv("URSULA_TOKEN"))
+	s.target = s.targets[0]
 	s.opts.Progress = func(line string) { fmt.Fprintln(os.Stderr, line) }
 	return s, flags.Args(), nil
 }
@@ -96,13 +103,35 @@ func parse(args []string) (s settings, rest []string, err error) {
 func (s settings) report(ctx context.Context, figure string) error {
 	r, failure := s.measure(ctx, figure)
 	if failure != nil {
-		r = bench.Result{Target: s.target.Name, Errors: map[string]int64{failure.Error(): 1}}
+		r = failed(s.target, failure)
 	}
+	return errors.Join(failure, s.write(fmt.Sprintf("%s.%s-%d.json", figure, s.target.Name, s.round), r))
+}
+
+// reportPeaks is like report. A failure ends the rounds of all targets.
+func (s settings) reportPeaks(ctx context.Context) error {
+	short := s.opts
+	short.Warmup /= 4
+	short.Duration /= 4
+	w := bench.TokenPeak{TokenShape: bench.TokenShape{Size: timedToken}, From: 8000, Trials: 6}
+	results, failure := w.Compare(ctx, s.targets, s.rounds, short)
+	if failure != nil {
+		for _, t := range s.targets {
+			results = append(results, failed(t, failure))
+		}
+	}
+	return errors.Join(failure, s.write("peak.json", results...))
+}
+
+func failed(t bench.Target, err error) bench.Result {
+	return bench.Result{Target: t.Name, Errors: map[string]int64{err.Error(): 1}}
+}
+
+func (s settings) write(file string, results ...bench.Result) error {
 	report := bench.NewReport("unknown")
-	report.Results = []bench.Result{r}
+	report.Results = results
 	var text bytes.Buffer
-	file := filepath.Join(s.dir, fmt.Sprintf("%s.%s-%d.json", figure, s.target.Name, s.round))
-	return errors.Join(failure, report.WriteJSON(&text), os.WriteFile(file, text.Bytes(), 0o666))
+	return errors.Join(report.WriteJSON(&text), os.WriteFile(filepath.Join(s.dir, file), text.Bytes(), 0o666))
 }
 
 // Sizes of tokens in bytes.
@@ -111,7 +140,7 @@ const (
 	countedToken = 50  // for bytes
 )
 
-// measure takes one of rate-N, peak, bytes, browser, readers-N and gzip-readers-N.
+// measure takes one of rate-N, bytes, browser, readers-N and gzip-readers-N.
 func (s settings) measure(ctx context.Context, figure string) (bench.Result, error) {
 	half := s.opts
 	half.Duration /= 2
@@ -120,9 +149,6 @@ func (s settings) measure(ctx context.Context, figure string) (bench.Result, err
 	switch {
 	case kind == "rate-" && n > 0:
 		return bench.Tokens{TokenShape: bench.TokenShape{Size: timedToken}, Rate: n}.Run(ctx, s.target, s.opts)
-	case figure == "peak":
-		half.Warmup /= 4
-		return s.peak(ctx, half)
 	case figure == "bytes":
 		return bench.Tokens{TokenShape: bench.TokenShape{Size: countedToken}, Rate: 1000, ClusterPorts: s.clusterPorts}.Run(ctx, s.target, half)
 	case figure == "browser":
@@ -134,19 +160,6 @@ func (s settings) measure(ctx context.Context, figure string) (bench.Result, err
 		return s.fanout(ctx, s.target.AsBrowser(), n)
 	}
 	return bench.Result{}, errors.New("no such figure")
-}
-
-// peak begins at the median of the target's earlier rounds, which saves trials.
-func (s settings) peak(ctx context.Context, opts bench.Options) (bench.Result, error) {
-	runs, err := goals.Load(s.dir)
-	if err != nil {
-		return bench.Result{}, err
-	}
-	w := bench.TokenPeak{TokenShape: bench.TokenShape{Size: timedToken}, From: 4000, Trials: 13}
-	if earlier, _ := medianOf(runs["peak"], s.target.Name).Figure("peak"); earlier.Value > 0 {
-		w.From, w.Trials = int(earlier.Value), 9
-	}
-	return w.Run(ctx, s.target, opts)
 }
 
 func (s settings) fanout(ctx context.Context, t bench.Target, readers int) (bench.Result, error) {

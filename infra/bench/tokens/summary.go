@@ -70,12 +70,3 @@ func compare(w io.Writer, results []bench.Result, base string) error {
 	}
 	return bench.WriteComparison(w, append(first, others...))
 }
-
-func medianOf(results []bench.Result, target string) bench.Result {
-	for _, r := range bench.Medians(results) {
-		if r.Target == target {
-			return r
-		}
-	}
-	return bench.Result{}
-}

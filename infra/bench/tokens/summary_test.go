@@ -8,10 +8,11 @@ import (
 	"ursula/infra/bench/goals"
 )
 
+func peak(target string, rate float64) bench.Result {
+	return bench.Result{Target: target, Figures: []bench.Figure{{Name: "peak", Value: rate}}}
+}
+
 func TestTheSummaryJudgesWhatWasMeasuredAndNamesWhatWasNot(t *testing.T) {
-	peak := func(target string, rate float64) bench.Result {
-		return bench.Result{Target: target, Figures: []bench.Figure{{Name: "peak", Value: rate}}}
-	}
 	failed := bench.Result{Target: "jetstream-synced", Errors: map[string]int64{"refused": 1}}
 	var out strings.Builder
 	err := summarize(&out, goals.Runs{"peak": {
@@ -30,5 +31,17 @@ func TestTheSummaryJudgesWhatWasMeasuredAndNamesWhatWasNot(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in\n%s", want, &out)
 		}
+	}
+}
+
+func TestTheSummaryShowsTheSpreadOfRatios(t *testing.T) {
+	var results []bench.Result
+	for _, rate := range []float64{104, 98, 120, 100, 102, 90, 106, 108, 96} {
+		results = append(results, peak("direct", rate), peak("old-direct", 100))
+	}
+	var out strings.Builder
+	err := summarize(&out, goals.Runs{"peak": results})
+	if want := "quartiles 0.98 and 1.06, range 0.90 to 1.20) | yes |"; err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("%v; %q is not in\n%s", err, want, &out)
 	}
 }
