@@ -105,6 +105,7 @@ type Member struct {
 	watchdog   *watchdog.Watchdog                    // nil until Watch
 	reconciler atomic.Pointer[reconciler.Reconciler] // nil until Start
 	store      atomic.Pointer[fence.Identity]        // the same
+	refusedAt  atomic.Pointer[time.Time]             // when the others began to refuse this node; nil unless they do
 
 	ctx     context.Context // of the loops
 	stop    context.CancelFunc
@@ -225,6 +226,7 @@ func (m *Member) Connect() *node.Cluster {
 		Calls:        m.Links,
 		Streams:      m.Links,
 		Peers:        m.Links.PeerIDs,
+		Excluded:     m.excluded,
 		Replicas:     m.Members.Replicas,
 		Founders:     m.Members.firstVoters(),
 		Level:        func() uint64 { return m.Members.versions().FeatureVersion() },
@@ -265,6 +267,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	serveNode(m.Links, n, o.EdgeKeys, o.Tracer)
 
 	m.Go(r.Run)
+	m.Go(m.watchRefusals)
 	m.Go(n.Cold().Identity.Learn)
 	m.Go(func(ctx context.Context) { shared.Follow(ctx, o.Log) })
 	m.Go(func(ctx context.Context) { m.Secret.Learn(ctx, n.ClusterMetadata(admin.RecordKey)) })

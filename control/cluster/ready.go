@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"ursula/control/membership"
 	"ursula/infra/rpc/transport"
@@ -12,6 +14,32 @@ import (
 // Unready says why a started member cannot serve clients, or returns "".
 func (m *Member) Unready() string {
 	return cmp.Or(refusedBy(m.Members.List(), m.Links.Peers()), m.Reconciler().Unserved())
+}
+
+// refusalGrace is how long requests still wait at a refused node. The others may be about to learn that it has joined.
+const refusalGrace = 500 * time.Millisecond
+
+// excluded implements node.Cluster.Excluded. It is cheap, because every request that waits for a leader polls it.
+func (m *Member) excluded() bool {
+	since := m.refusedAt.Load()
+	return since != nil && time.Since(*since) >= refusalGrace
+}
+
+// watchRefusals keeps refusedAt up to date until ctx ends.
+func (m *Member) watchRefusals(ctx context.Context) {
+	for {
+		changed := m.Links.Changed()
+		if refusedBy(m.Members.List(), m.Links.Peers()) == "" {
+			m.refusedAt.Store(nil)
+		} else {
+			m.refusedAt.CompareAndSwap(nil, new(time.Now()))
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // refusedBy returns a reason if more members refuse this node than accept it, or else "". The node was then removed,

@@ -261,6 +261,7 @@ func (h *Host) openEngine(r *opening) (err error) {
 		engine.Trace(h.o.Tracer)
 		engine.CountIn(&h.counts.Forward)
 		engine.Leave(func() bool { return !g.IsOpen() || !g.Serves() })
+		engine.GiveUpWhile(c.Excluded)
 		g.Engine = engine
 	}
 	return nil

@@ -171,7 +171,7 @@ func (n *Node) wire(id datadir.Identity) error {
 	set := replica.Options{NodeID: id.NodeID, Slots: slots, Now: func() int64 { return o.Now().UnixMilli() }, Tracer: o.Tracer}
 	if c := o.Cluster; c != nil {
 		n.plans = forward.NewPlans(c.Calls)
-		set.Forwarded = &n.counts.Forward
+		set.Forwarded, set.Excluded = &n.counts.Forward, c.Excluded
 		set.Plans, set.Peers, set.Replicas, set.Level = n.plans, c.Peers, c.Replicas, c.Level
 	} else {
 		set.Level = func() uint64 { return max(n.directory.FeatureVersion(), unrecordedLevel) }

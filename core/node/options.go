@@ -183,6 +183,8 @@ type Cluster struct {
 	Streams Streams
 	// Peers names the other members of the moment.
 	Peers func() []string
+	// Excluded reports whether the other members refuse this node, so that requests need not wait for a leader. It must not block. Optional.
+	Excluded func() bool
 	// Replicas names the members that are to have a replica of a group, as far as this node
 	// knows.
 	Replicas func(group uint32) []string

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/cmd/ursula/config"
 	"ursula/control/admin"
 	"ursula/integration/wire"
 )
@@ -84,6 +85,10 @@ func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
 		t.Run(fmt.Sprint(nodes, "Nodes"), func(t *testing.T) {
 			p := patientPlan()
 			p.Nodes, p.Edges, p.Config.Cold.Store.URL = nodes, 0, store
+			p.Config.HTTPFront = config.HTTPFast
+			if store != "" {
+				p.Config.HTTPFront = config.HTTPStandard
+			}
 			play(t, p, func(s *scene) {
 				s.write(1)
 				s.must(s.AwaitHealthy())
@@ -95,11 +100,40 @@ func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
 				s.must(s.Await(admin.Left(removed.ID, list), stays))
 				s.by(time.Now().Add(time.Second), func() error { return s.probe("/readyz", 503, "not ready: the other members refuse", removed) })
 				s.must(s.probe("/readyz", 200, "ready", s.others(removed)...))
+				stream := s.writers[0].stream
+				s.must(s.unavailableWithin(time.Second, removed, "POST", stream)) // it begins to wait before the node gives up
+				for _, r := range [][2]string{{"POST", stream}, {"GET", stream + "?offset=now"}, {"DELETE", stream}, {"PUT", "new"}, {"GET", "__ds/streams"}} {
+					s.must(s.unavailableWithin(200*time.Millisecond, removed, r[0], r[1]))
+				}
 				time.Sleep(dismissLimit)
 				s.must(errors.Join(kept.expect(true), dismissed.expect(false)))
 			})
 		})
 	}
+}
+
+// unavailableWithin returns nil if a server answers a request with status 503 in time.
+func (s *scene) unavailableWithin(limit time.Duration, server *Server, method, target string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	var body io.Reader
+	if method == "POST" {
+		body = strings.NewReader("x")
+	}
+	r, err := http.NewRequestWithContext(ctx, method, server.URL()+wire.Root+target, body)
+	if err != nil {
+		return err
+	}
+	r.Header.Set("Content-Type", "text/plain")
+	response, err := s.Client().Do(r)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusServiceUnavailable {
+		return fmt.Errorf("%s %s: %s, want 503", method, target, response.Status)
+	}
+	return nil
 }
 
 // TestANodeThatNeverGetsReadySendsItsClientsAway starts a node without its majority.

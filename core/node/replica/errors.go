@@ -6,6 +6,7 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/objstore"
+	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -34,8 +35,8 @@ func Answer(r stream.Result, err error) (stream.Result, error) {
 // Unavailable wraps the errors after which a client should retry in store.ErrUnavailable.
 func Unavailable(err error) error {
 	for _, transient := range []error{
-		group.ErrUnknownOutcome, cold.ErrOverBudget, group.ErrOverloaded, group.ErrNoSpace, group.ErrNoLeader,
-		group.ErrShutdown, objstore.ErrUnavailable, stream.ErrIndex, ErrDiskStalled,
+		group.ErrUnknownOutcome, cold.ErrOverBudget, group.ErrOverloaded, group.ErrNoSpace, forward.ErrExcluded,
+		group.ErrNoLeader, group.ErrShutdown, objstore.ErrUnavailable, stream.ErrIndex, ErrDiskStalled,
 	} {
 		if errors.Is(err, transient) {
 			return refusal(transient, err)

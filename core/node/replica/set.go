@@ -32,6 +32,7 @@ type Options struct {
 	Peers     func() []string             // the other members
 	Replicas  func(group uint32) []string // the members that the placement gives a group; nil if it has not decided
 	Level     func() uint64               // the highest feature version that all members support; optional
+	Excluded  func() bool                 // whether the other members refuse this node; optional
 }
 
 // Set has a node's open replicas and its routes to other nodes, and finds the group of a request. Its methods may be
@@ -127,6 +128,7 @@ func (s *Set) Route(id uint32) *Group {
 			}
 			return nil
 		})
+		g.Remote.GiveUpWhile(s.o.Excluded)
 		routes = append(routes, g)
 	}
 	s.routes.Store(&routes)

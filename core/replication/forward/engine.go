@@ -64,18 +64,26 @@ func (e *Engine) propose(ctx context.Context, leader string, c *stream.Command) 
 	if leader != e.self {
 		return e.send(ctx, leader, e.Local.LeaderReplaced(leader), rpc.Propose, c)
 	}
-	ctx, cancel := e.await(ctx)
+	ctx, cancel, err := e.await(ctx)
+	if err != nil {
+		return stream.Result{}, err
+	}
 	defer cancel()
 	return e.Local.Propose(ctx, c)
 }
 
 // await returns a context that ends after electionTimeout, to limit the wait for an election. If this node is already
-// the leader, there is no election to wait for. await then returns ctx unchanged, which saves a timer.
-func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc) {
+// the leader, there is no election to wait for. await then returns ctx unchanged, which saves a timer. An excluded
+// node waits for no election, and gets ErrExcluded.
+func (e *Engine) await(ctx context.Context) (context.Context, context.CancelFunc, error) {
 	if e.Local.Leads() {
-		return ctx, func() {}
+		return ctx, func() {}, nil
 	}
-	return context.WithTimeout(ctx, electionTimeout)
+	if err := e.checkExcluded(); err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
+	return ctx, cancel, nil
 }
 
 // leader returns the node to send a request to, which is normally the group's leader. While no leader is known, it
@@ -147,6 +155,8 @@ type sender struct {
 	buffers buffer.Pool  // for encoded commands
 	tracer  trace.Tracer // nil disables tracing
 	left    func() bool  // set by Leave; may be nil
+
+	excluded func() bool // set by GiveUpWhile; may be nil
 }
 
 // Leave registers the callback left, which reports whether the node has stopped using this sender for the group. That
@@ -155,15 +165,30 @@ type sender struct {
 func (s *sender) Leave(left func() bool) { s.left = left }
 
 // checkRoute returns errLeft if the node no longer uses this sender for the group, for example because it has dropped
-// its replica (see Leave).
+// its replica (see Leave). Otherwise it returns the result of checkExcluded.
 func (s *sender) checkRoute() error {
 	if s.left != nil && s.left() {
 		return errLeft
 	}
-	return nil
+	return s.checkExcluded()
 }
 
 var errLeft = fmt.Errorf("%w here", group.ErrShutdown)
+
+// ErrExcluded reports that a request has missed the leader, and that waiting for one is pointless. It wraps
+// group.ErrNoLeader, so whatever works without a leader goes on.
+var ErrExcluded = fmt.Errorf("%w here: the other members refuse this node", group.ErrNoLeader)
+
+// GiveUpWhile registers the callback excluded, which reports whether the other members refuse this node. While they do,
+// a request fails with ErrExcluded instead of being retried. Call GiveUpWhile before the first request.
+func (s *sender) GiveUpWhile(excluded func() bool) { s.excluded = excluded }
+
+func (s *sender) checkExcluded() error {
+	if s.excluded != nil && s.excluded() {
+		return ErrExcluded
+	}
+	return nil
+}
 
 // send sends a command to the leader and returns its result.
 //

@@ -76,7 +76,10 @@ func (e *Engine) Current(ctx context.Context) error {
 
 func (e *Engine) confirm(ctx context.Context, leader string, await applyWait) error {
 	if leader == e.self {
-		ctx, cancel := e.await(ctx)
+		ctx, cancel, err := e.await(ctx)
+		if err != nil {
+			return err
+		}
 		defer cancel()
 		return e.Local.Confirm(ctx)
 	}
