@@ -29,12 +29,14 @@ func BenchmarkCatchUp(b *testing.B) {
 			rand.Read(data)
 			ok(client.Create(b.Context(), "backlog", nil))
 			var writing, catchingUp time.Duration
+			seq := 0
 			for b.Loop() {
 				paused.Pause()
 				time.Sleep(4 * time.Second)
 				began := time.Now()
 				for range backlog.count {
-					ok(client.Append(b.Context(), "backlog", data))
+					ok(client.Append(b.Context(), "backlog", data, wire.Producer("writer", 0, seq)...))
+					seq++
 				}
 				written := time.Now()
 				paused.Resume()
