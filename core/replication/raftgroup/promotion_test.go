@@ -34,6 +34,7 @@ func TestAnEarlyAcknowledgementOfAPromotionCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, "a", "b", "c")
 		defer c.close()
+		defer c.net.Isolate("a") // a stalled leader does not close while it hears from a majority
 		c.create()
 		c.stop("a")
 		var promoting atomic.Bool
