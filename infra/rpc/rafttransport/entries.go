@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,6 +19,7 @@ import (
 // are never refused because of them.
 type entryMemory struct {
 	sent         quota.Queues   // large requests without an answer, by follower
+	sentBytes    atomic.Int64   // their size, for all followers
 	small, large *quota.Counter // requests that Raft's main loops have not answered
 }
 
@@ -54,20 +57,30 @@ func (g *Group) LoadEntries(size func(*raft.Log) int, load func(*raft.Log) (*raf
 
 // reserve waits until a follower has answered enough other requests. The caller calls release, at least once, when it
 // no longer waits for the answer.
-func (g *Group) reserve(ctx context.Context, peer string, args *raft.AppendEntriesRequest) (release func(), err error) {
+//
+// A large request shares the link with the others in flight, so its timeout grows with the bytes of all. Otherwise a slow link would
+// carry the first part of it again and again.
+func (g *Group) reserve(ctx context.Context, peer string, args *raft.AppendEntriesRequest) (release func(), timeout time.Duration, err error) {
 	size := int64(0)
 	for _, e := range args.Entries {
 		size += int64(g.source.size(e))
 	}
 	if size <= wire.MaxBody {
-		return func() {}, nil
+		return func() {}, g.t.options.Timeout, nil
 	}
 	q := g.t.memory.sent.Of(peer)
 	if err := q.Acquire(ctx, size); err != nil {
-		return nil, unreachable(errNotAwaited)
+		return nil, 0, unreachable(errNotAwaited)
 	}
-	return sync.OnceFunc(func() { q.Release(size) }), nil
+	inFlight := g.t.memory.sentBytes.Add(size)
+	release = sync.OnceFunc(func() {
+		g.t.memory.sentBytes.Add(-size)
+		q.Release(size)
+	})
+	return release, g.t.options.Timeout + time.Duration(inFlight)*timeoutPerByte, nil
 }
+
+const timeoutPerByte = time.Second / (1 << 20)
 
 // compressed returns transport.Compressed if a request with these entries may be compressed, and else 0. One without
 // entries is not, so that idle connections need no history.

@@ -100,12 +100,12 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	case <-p.ended:
 		return nil, p.err
 	}
-	release, err := p.g.reserve(p.active, p.c.Peer().Node, args)
+	release, timeout, err := p.g.reserve(p.active, p.c.Peer().Node, args)
 	if err != nil {
 		return nil, p.err
 	}
 	f := newFuture(p, args, resp)
-	f.release = release
+	f.release, f.timeout = release, timeout
 	if err := p.send(f); err != nil {
 		release()
 		p.end(err)
@@ -137,7 +137,7 @@ func (p *pipeline) push(f *future) (err error) {
 }
 
 func (p *pipeline) enqueue(f *future) (err error) {
-	if f.id, err = p.c.Expect(f, p.g.t.options.Timeout); err == nil {
+	if f.id, err = p.c.Expect(f, f.timeout); err == nil {
 		p.queue = append(p.queue, f)
 		invariants.Check(len(p.queue) <= len(p.slots), "each queued request holds a slot")
 	}
@@ -217,11 +217,12 @@ type future struct {
 	done  sync.WaitGroup
 	err   error // set before done
 
+	timeout time.Duration
 	release func() // ends the reservation of a large request; may be nil
 }
 
 func newFuture(p *pipeline, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) *future {
-	f := &future{p: p, start: time.Now(), args: args, resp: resp}
+	f := &future{p: p, start: time.Now(), timeout: p.g.t.options.Timeout, args: args, resp: resp}
 	f.done.Add(1)
 	return f
 }

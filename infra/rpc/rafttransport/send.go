@@ -28,13 +28,13 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress, args *
 	if err != nil {
 		return err
 	}
-	release, err := g.reserve(g.active, string(target), args)
+	release, timeout, err := g.reserve(g.active, string(target), args)
 	if err != nil {
 		return err
 	}
 	defer release()
 	began := time.Now()
-	if err = g.exchange(c, message.KindAppendEntries, resp, func(h wire.Header) error { return g.sendEntries(c, h, args, nil) }); err == nil {
+	if err = g.exchange(c, message.KindAppendEntries, timeout, resp, func(h wire.Header) error { return g.sendEntries(c, h, args, nil) }); err == nil {
 		g.noteEntries(c, args, resp)
 		g.noteAnswer(c.Peer().Node, time.Since(began))
 	}
@@ -91,7 +91,7 @@ func (g *Group) callPeer(target raft.ServerAddress, k wire.Kind, args, resp any)
 
 // call sends a request and waits for the answer, an error, or the timeout.
 func (g *Group) call(c *transport.Conn, k wire.Kind, m transport.Mode, args, resp any) error {
-	return g.exchange(c, k, resp, func(h wire.Header) error { return send(c, h, m, args, nil) })
+	return g.exchange(c, k, g.t.options.Timeout, resp, func(h wire.Header) error { return send(c, h, m, args, nil) })
 }
 
 // voteTimeouts is how many times Options.Timeout a vote may take. The voter syncs twice, and a group without it may have no
@@ -99,9 +99,9 @@ func (g *Group) call(c *transport.Conn, k wire.Kind, m transport.Mode, args, res
 const voteTimeouts = 6
 
 // exchange is call with a function that sends the request. Quit ends the wait for a vote.
-func (g *Group) exchange(c *transport.Conn, k wire.Kind, resp any, request func(wire.Header) error) error {
+func (g *Group) exchange(c *transport.Conn, k wire.Kind, timeout time.Duration, resp any, request func(wire.Header) error) error {
 	w := &call{from: []byte(c.Peer().Node), resp: resp, done: make(chan struct{})}
-	timeout, quit := g.t.options.Timeout, (<-chan struct{})(nil)
+	var quit <-chan struct{}
 	if k == message.KindVote {
 		timeout, quit = voteTimeouts*timeout, g.active.Done()
 	}

@@ -257,6 +257,7 @@ type monitor struct {
 	stopped bool
 	silent  int    // ticks without a byte from the peer
 	stuck   int    // ticks in which a blocked write made no progress
+	mute    int    // ticks in which bytes arrived, and none were sent
 	in, out uint64 // traffic at the last tick
 }
 
@@ -302,14 +303,16 @@ func (m *monitor) check(c *Conn) {
 	}
 }
 
-// observe compares the traffic with that of the last tick. Only the side that dialed pings:
-// the other one hears the pings.
+// observe compares the traffic with that of the last tick. After silence, only the side that dialed pings:
+// the other one hears the pings. A side that only receives pings too, because on a slow link
+// the sender's pings wait behind its data.
 func (m *monitor) observe(c *Conn) (ping bool, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	in, out := c.line.traffic.in.Load(), c.line.traffic.out.Load()
 	m.silent = countUnless(in != m.in, m.silent)
 	m.stuck = countUnless(out != m.out || !c.blocked.Load(), m.stuck)
+	m.mute = countUnless(in == m.in || out != m.out, m.mute)
 	m.in, m.out = in, out
 	switch {
 	case m.silent >= ticksToDie:
@@ -317,7 +320,7 @@ func (m *monitor) observe(c *Conn) (ping bool, err error) {
 	case m.stuck >= ticksToDie:
 		return false, fmt.Errorf("peer takes nothing for %v", m.tick*ticksToDie)
 	}
-	return c.dialed && m.silent > 0 && m.silent%ticksToPing == 0, nil
+	return m.mute > ticksToPing || c.dialed && m.silent > 0 && m.silent%ticksToPing == 0, nil
 }
 
 func countUnless(alive bool, n int) int {
