@@ -18,8 +18,9 @@ type Pipeline interface {
 	AfterEnd(f func())
 	// Delivered returns the last entry whose acknowledgement went to the Consumer, or zeros, and whether a rejection went there.
 	Delivered() (term, index uint64, rejected bool)
-	// Reopen returns another Pipeline to the same follower, with the same Consumer.
-	Reopen() (raft.AppendPipeline, error)
+	// Reopen returns another Pipeline to the same follower, with the same Consumer. That first gets the given request, which the
+	// follower has just answered.
+	Reopen(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendPipeline, error)
 }
 
 // The requests for a backlog have up to backlogEntries, and end once they have backlogBytes. Each may have backlogGrowth times the
@@ -135,7 +136,7 @@ func (p *drivenPipeline) sendUpTo(last uint64, working bool) (err error) {
 }
 
 // reopen replaces the current Pipeline once the follower works again. It returns the first request for the new one, or nil if
-// the follower is already gone again. The follower has responded to that request before, but Raft has not seen the response.
+// the follower is already gone again.
 func (p *drivenPipeline) reopen(last uint64) (*raft.AppendEntriesRequest, error) {
 	_ = p.current.Close()
 	term, index, rejected := p.current.Delivered()
@@ -144,18 +145,19 @@ func (p *drivenPipeline) reopen(last uint64) (*raft.AppendEntriesRequest, error)
 	}
 	p.acknowledged = p.acknowledged.max(End{term, index})
 	request, err := p.read(p.acknowledged, last, 1)
-	if err == nil {
-		err = p.follower.retry(p.open, request, new(raft.AppendEntriesResponse))
-	}
 	if err != nil {
 		return nil, err
 	}
-	next, err := p.current.Reopen()
+	response := new(raft.AppendEntriesResponse)
+	if err := p.follower.retry(p.open, request, response); err != nil {
+		return nil, err
+	}
+	next, err := p.current.Reopen(request, response)
 	if err != nil {
 		return nil, nil
 	}
 	p.use(next.(Pipeline))
-	return p.read(p.acknowledged, last, 1)
+	return p.read(endOf(request), last, backlogGrowth)
 }
 
 // read builds a request with at most limit entries after a position, and none after the index last.

@@ -57,30 +57,31 @@ func (g *Group) LoadEntries(size func(*raft.Log) int, load func(*raft.Log) (*raf
 
 // reserve waits until a follower has answered enough other requests. The caller calls release, at least once, when it
 // no longer waits for the answer.
-//
-// A large request shares the link with the others in flight, so its timeout grows with the bytes of all. Otherwise a slow link would
-// carry the first part of it again and again.
-func (g *Group) reserve(ctx context.Context, peer string, args *raft.AppendEntriesRequest) (release func(), timeout time.Duration, err error) {
+func (g *Group) reserve(ctx context.Context, peer string, args *raft.AppendEntriesRequest) (release func(), err error) {
 	size := int64(0)
 	for _, e := range args.Entries {
 		size += int64(g.source.size(e))
 	}
 	if size <= wire.MaxBody {
-		return func() {}, g.t.options.Timeout, nil
+		return func() {}, nil
 	}
 	q := g.t.memory.sent.Of(peer)
 	if err := q.Acquire(ctx, size); err != nil {
-		return nil, 0, unreachable(errNotAwaited)
+		return nil, unreachable(errNotAwaited)
 	}
-	inFlight := g.t.memory.sentBytes.Add(size)
-	release = sync.OnceFunc(func() {
+	g.t.memory.sentBytes.Add(size)
+	return sync.OnceFunc(func() {
 		g.t.memory.sentBytes.Add(-size)
 		q.Release(size)
-	})
-	return release, g.t.options.Timeout + time.Duration(inFlight)*timeoutPerByte, nil
+	}), nil
 }
 
-const timeoutPerByte = time.Second / (1 << 20)
+// entryTimeout returns the timeout of a request that has its reservation. It grows with the large requests in flight, which may
+// be ahead of it on the link. Otherwise a slow link would carry them again and again.
+func (t *Transport) entryTimeout() time.Duration {
+	const perByte = time.Second / (1 << 20)
+	return t.options.Timeout + time.Duration(t.memory.sentBytes.Load())*perByte
+}
 
 // compressed returns transport.Compressed if a request with these entries may be compressed, and else 0. One without
 // entries is not, so that idle connections need no history.

@@ -50,7 +50,7 @@ type pipeline struct {
 }
 
 // openPipeline returns a pipeline whose Consumer is out.
-func (g *Group) openPipeline(peer string, out chan raft.AppendFuture) (raft.AppendPipeline, error) {
+func (g *Group) openPipeline(peer string, out chan raft.AppendFuture) (*pipeline, error) {
 	c, err := g.t.links.Conn(peer)
 	if err != nil {
 		return nil, err
@@ -69,9 +69,19 @@ func (g *Group) openPipeline(peer string, out chan raft.AppendFuture) (raft.Appe
 	return p, nil
 }
 
-// Reopen returns another pipeline to the same follower, with the same Consumer.
-func (p *pipeline) Reopen() (raft.AppendPipeline, error) {
-	return p.g.openPipeline(string(p.from), p.out)
+// Reopen returns another pipeline to the same follower, with the same Consumer. That first gets the given request, which the
+// follower has just answered.
+func (p *pipeline) Reopen(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendPipeline, error) {
+	next, err := p.g.openPipeline(string(p.from), p.out)
+	if err != nil {
+		return nil, err
+	}
+	next.slots <- struct{}{}
+	next.mu.Lock()
+	defer next.mu.Unlock()
+	next.queue = append(next.queue, &future{p: next, start: time.Now(), args: args, resp: resp, ready: true})
+	next.deliver()
+	return next, nil
 }
 
 // AfterEnd calls f in a new goroutine once the pipeline has failed or is closed.
@@ -100,12 +110,12 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 	case <-p.ended:
 		return nil, p.err
 	}
-	release, timeout, err := p.g.reserve(p.active, p.c.Peer().Node, args)
+	release, err := p.g.reserve(p.active, p.c.Peer().Node, args)
 	if err != nil {
 		return nil, p.err
 	}
 	f := newFuture(p, args, resp)
-	f.release, f.timeout = release, timeout
+	f.release = release
 	if err := p.send(f); err != nil {
 		release()
 		p.end(err)
@@ -137,7 +147,7 @@ func (p *pipeline) push(f *future) (err error) {
 }
 
 func (p *pipeline) enqueue(f *future) (err error) {
-	if f.id, err = p.c.Expect(f, f.timeout); err == nil {
+	if f.id, err = p.c.Expect(f, p.g.t.entryTimeout()); err == nil {
 		p.queue = append(p.queue, f)
 		invariants.Check(len(p.queue) <= len(p.slots), "each queued request holds a slot")
 	}
@@ -217,12 +227,11 @@ type future struct {
 	done  sync.WaitGroup
 	err   error // set before done
 
-	timeout time.Duration
 	release func() // ends the reservation of a large request; may be nil
 }
 
 func newFuture(p *pipeline, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) *future {
-	f := &future{p: p, start: time.Now(), timeout: p.g.t.options.Timeout, args: args, resp: resp}
+	f := &future{p: p, start: time.Now(), args: args, resp: resp}
 	f.done.Add(1)
 	return f
 }

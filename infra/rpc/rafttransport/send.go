@@ -28,13 +28,13 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress, args *
 	if err != nil {
 		return err
 	}
-	release, timeout, err := g.reserve(g.active, string(target), args)
+	release, err := g.reserve(g.active, string(target), args)
 	if err != nil {
 		return err
 	}
 	defer release()
 	began := time.Now()
-	if err = g.exchange(c, message.KindAppendEntries, timeout, resp, func(h wire.Header) error { return g.sendEntries(c, h, args, nil) }); err == nil {
+	if err = g.exchange(c, message.KindAppendEntries, g.t.entryTimeout(), resp, func(h wire.Header) error { return g.sendEntries(c, h, args, nil) }); err == nil {
 		g.noteEntries(c, args, resp)
 		g.noteAnswer(c.Peer().Node, time.Since(began))
 	}
@@ -78,7 +78,11 @@ func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, args
 
 // AppendEntriesPipeline implements raft.Transport.
 func (g *Group) AppendEntriesPipeline(_ raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	return g.openPipeline(string(target), make(chan raft.AppendFuture, maxInflight))
+	p, err := g.openPipeline(string(target), make(chan raft.AppendFuture, maxInflight))
+	if err != nil {
+		return nil, err
+	}
+	return p, nil
 }
 
 func (g *Group) callPeer(target raft.ServerAddress, k wire.Kind, args, resp any) error {

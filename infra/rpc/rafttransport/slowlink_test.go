@@ -80,12 +80,15 @@ func TestALargeEntryCrossesASlowLink(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f, err := p.AppendEntries(entries("1", 3, large), new(raft.AppendEntriesResponse))
+		if _, err := p.AppendEntries(entries("1", 3, large), new(raft.AppendEntriesResponse)); err != nil {
+			t.Fatal(err)
+		}
+		f, err := p.AppendEntries(entries("1", 4, []byte("small")), new(raft.AppendEntriesResponse))
 		if err == nil {
 			err = f.Error()
 		}
 		if err != nil {
-			t.Errorf("in a pipeline: %v", err)
+			t.Errorf("a small entry behind it in a pipeline: %v", err)
 		}
 	})
 }

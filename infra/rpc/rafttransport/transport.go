@@ -41,7 +41,7 @@ import (
 type Options struct {
 	// Node is the id of this node.
 	Node string
-	// Timeout bounds each request but for snapshots, votes and large entries. The default is 5 s.
+	// Timeout bounds each request but for snapshots and votes; see also entryTimeout. The default is 5 s.
 	Timeout time.Duration
 	// SnapshotIdle is how long a snapshot may make no progress. The default is 30 s.
 	SnapshotIdle time.Duration
