@@ -69,7 +69,7 @@ func (f follower) retry(ctx context.Context, request *raft.AppendEntriesRequest,
 			return nil
 		}
 		if matches {
-			f.sendCommit(previous(request), request.LeaderCommitIndex)
+			f.sendCommit(previous(request))
 		}
 		if err := f.pause(ctx, pauses.Next()); err != nil {
 			return err
@@ -79,7 +79,11 @@ func (f follower) retry(ctx context.Context, request *raft.AppendEntriesRequest,
 
 // sendCommit passes the commit index to a follower whose log matches up to a position, and which refuses further entries. After a
 // restart on a full disk, it can compact its log only once it has applied it.
-func (f follower) sendCommit(matched End, commit uint64) {
+func (f follower) sendCommit(matched End) {
+	r := f.transport.sender.Load()
+	if r == nil {
+		return
+	}
 	if matched.Term != f.term { // it may be a deleted log end, so name an entry that the follower has to look up
 		before, err := f.transport.entry(max(matched.Index, 1) - 1)
 		if err != nil {
@@ -88,8 +92,8 @@ func (f follower) sendCommit(matched End, commit uint64) {
 		matched = End{before.Term, before.Index}
 	}
 	request := f.requestAfter(matched)
-	request.LeaderCommitIndex = commit
-	if f.transport.mayReplicate(f.id, f.term) == nil { // the entry was read within the term
+	request.LeaderCommitIndex = r.CommitIndex()
+	if f.transport.mayReplicate(f.id, f.term) == nil { // everything was read within the term
 		f.try(request, new(raft.AppendEntriesResponse))
 	}
 }
