@@ -174,6 +174,10 @@ func (t *checkedTransport) AppendEntries(
 	id raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) (err error) {
 	if endOf(request).Index == 0 {
+		// Raft sends heartbeats until the follower's last request has ended. Those of a former leader would delay the election.
+		if r := t.sender.Load(); r != nil && r.State() != raft.Leader {
+			return errDeposed
+		}
 		return t.send(id, to, request, response)
 	}
 	f := follower{t, id, to, request.RPCHeader, request.Term}

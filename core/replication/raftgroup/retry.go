@@ -111,8 +111,7 @@ func (f follower) pauses() backoff.Backoff {
 	return backoff.Backoff{Schedule: backoff.Schedule{First: firstRetry, Longest: f.transport.commitTimeout / 2}}
 }
 
-// pause waits for d, and returns an error if no retry may follow. It ends with the leadership, because Raft sends heartbeats for as
-// long as the follower's replication goroutine runs.
+// pause waits for d, and returns an error if no retry may follow. It ends with the leadership, and so with Raft's shutdown.
 func (f follower) pause(ctx context.Context, d time.Duration) error {
 	leader := f.transport.leader.current.Load()
 	if err := f.transport.mayReplicate(f.id, f.term); err != nil {

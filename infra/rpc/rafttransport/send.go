@@ -34,7 +34,7 @@ func (g *Group) AppendEntries(_ raft.ServerID, target raft.ServerAddress, args *
 	}
 	defer release()
 	began := time.Now()
-	if err = g.exchange(c, message.KindAppendEntries, g.t.entryTimeout(), resp, func(h wire.Header) error { return g.sendEntries(c, h, args, nil) }); err == nil {
+	if err = g.exchange(c, message.KindAppendEntries, g.t.entryTimeout(), resp, func(h wire.Header) error { return g.sendEntries(c, h, args, g.active.Done()) }); err == nil {
 		g.noteEntries(c, args, resp)
 		g.noteAnswer(c.Peer().Node, time.Since(began))
 	}
@@ -102,12 +102,11 @@ func (g *Group) call(c *transport.Conn, k wire.Kind, m transport.Mode, args, res
 // leader.
 const voteTimeouts = 6
 
-// exchange is call with a function that sends the request. Quit ends the wait for a vote.
+// exchange is call with a function that sends the request. Quit ends the wait.
 func (g *Group) exchange(c *transport.Conn, k wire.Kind, timeout time.Duration, resp any, request func(wire.Header) error) error {
 	w := &call{from: []byte(c.Peer().Node), resp: resp, done: make(chan struct{})}
-	var quit <-chan struct{}
 	if k == message.KindVote {
-		timeout, quit = voteTimeouts*timeout, g.active.Done()
+		timeout *= voteTimeouts
 	}
 	id, err := c.Expect(w, timeout)
 	if err != nil {
@@ -118,7 +117,7 @@ func (g *Group) exchange(c *transport.Conn, k wire.Kind, timeout time.Duration, 
 	}
 	select {
 	case <-w.done:
-	case <-quit:
+	case <-g.active.Done():
 		if c.Forget(id) {
 			return lost(errNotAwaited)
 		}
