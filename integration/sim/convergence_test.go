@@ -137,6 +137,9 @@ func TestAFollowerCatchesUpWithoutNewWrites(t *testing.T) {
 			t.Run(cause+kind, func(t *testing.T) {
 				backlogScene(t, backlog.segmentBytes, func(s *scene, leader *Server, followers []*Server) {
 					heal := begin(s.Cluster, followers[0])
+					if kind != "Compacted" { // there, Raft is to try snapshots instead
+						time.Sleep(7 * time.Second) // until Raft waits for an unreachable follower, with a request that lacks the backlog
+					}
 					s.appendBacklog(leader, backlog.count, backlog.size)
 					time.Sleep(40 * time.Second)
 					heal()
