@@ -29,18 +29,24 @@ func (w *world) outdateCopy(t *testing.T, split bool) (key string, goBack func()
 	}
 }
 
+// restartOnOutdatedCopy restarts the flusher on the copy of outdateCopy, with a former store that is down.
+func (w *world) restartOnOutdatedCopy(t *testing.T, split bool) (string, *emptyFormer) {
+	key, goBack := w.outdateCopy(t, split)
+	w.stop()
+	goBack()
+	store := &emptyFormer{Store: w.store}
+	store.down.Store(true)
+	w.succeed()
+	w.restartOn(t, store)
+	pass(3 * testGrace)
+	return key, store
+}
+
 // The command times out while a former store is silent. That store later answers, but lacks the object.
 func TestGateAcceptsNoLossForAnAbandonedScrub(t *testing.T) {
 	inWorlds(t, []string{"own bytes", "child's bytes", "plain scrub follows"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()
-		key, goBack := w.outdateCopy(t, variant == "child's bytes")
-		w.stop()
-		goBack()
-		store := &emptyFormer{Store: w.store}
-		store.down.Store(true)
-		w.succeed()
-		w.restartOn(t, store)
-		pass(3 * testGrace)
+		key, store := w.restartOnOutdatedCopy(t, variant == "child's bytes")
 		ticket := w.flusher.ScrubAcceptingLoss()
 		pass(30 * time.Second)
 		if r := w.flusher.Scrubbed(ticket)[0]; r.Done {
@@ -88,14 +94,7 @@ func TestGateForgetsAnAcceptedLossWithItsTerm(t *testing.T) {
 func TestGateAcceptsNoLossForAnEarlierScrub(t *testing.T) {
 	inWorlds(t, []string{"own bytes", "child's bytes"}, func(t *testing.T, w *world, variant string) {
 		defer w.beat(t)()
-		key, goBack := w.outdateCopy(t, variant == "child's bytes")
-		w.stop()
-		goBack()
-		store := &emptyFormer{Store: w.store}
-		store.down.Store(true)
-		w.succeed()
-		w.restartOn(t, store)
-		pass(3 * testGrace)
+		key, store := w.restartOnOutdatedCopy(t, variant == "child's bytes")
 		plain := w.flusher.Scrub()
 		poll := func(ticket uint64) {
 			for range 10 {
