@@ -14,6 +14,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
+	"ursula/core/objstore/objstoretest"
 	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
@@ -152,6 +153,22 @@ func TestARefusedNoteStopsNeitherCheckpointsNorDeletions(t *testing.T) {
 		w.checkPublished(t)
 		if deleted := w.flusher.Stats().Deleted; deleted < 3 {
 			t.Errorf("%d objects are deleted", deleted)
+		}
+	})
+}
+
+func TestDamagedResponsesDamageNoBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.succeed()
+		w.restartOn(t, &objstoretest.Noisy{Conditional: w.store, Flips: 3})
+		w.create("v1/a", "acknowledged")
+		pass(time.Minute)
+		w.backUp("b")
+		pass(time.Minute)
+		if notes := w.group.Backups(); len(notes) != 1 || notes[0].To == 0 || notes[0].Missing > 0 {
+			t.Errorf("the backups are %+v", notes)
 		}
 	})
 }

@@ -14,13 +14,11 @@ type Copies interface {
 	Peek(ctx context.Context, key string, length int, use func(head []byte))
 }
 
-// Forget evicts an object from a store's cache, and reports whether there is a cache. If so, a read that found damage is worth retrying.
-func Forget(s Store, key string) bool {
-	copies, ok := s.(Copies)
-	if ok {
+// Forget calls Copies.Forget if the store has a cache.
+func Forget(s Store, key string) {
+	if copies, ok := s.(Copies); ok {
 		copies.Forget(key)
 	}
-	return ok
 }
 
 // Ahead calls Copies.Ahead if the store has a cache.
@@ -49,7 +47,7 @@ func (s Source) ReadAt(ctx context.Context, dst []byte, offset int64) (int, erro
 }
 
 // Forget calls Forget for the object.
-func (s Source) Forget() bool { return Forget(s.Store, s.Key) }
+func (s Source) Forget() { Forget(s.Store, s.Key) }
 
 type readOnce struct{}
 

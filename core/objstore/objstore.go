@@ -15,8 +15,8 @@ import (
 
 // Errors that callers distinguish with errors.Is.
 //
-// Only ErrNotFound, or a complete response that fails verification, proves damage. Implementations wrap every failure of
-// the store or the network with Unavailable.
+// Only ErrNotFound, or two equal, complete responses that fail verification (see Confirm), prove damage. Implementations
+// wrap every failure of the store or the network with Unavailable.
 var (
 	// ErrNotFound says that there is no object under a key.
 	ErrNotFound = errors.New("object not found")

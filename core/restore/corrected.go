@@ -35,30 +35,38 @@ func newCorrectedStore(b objstore.Conditional) *correctedStore {
 }
 
 // Read implements objstore.Versioned.
-func (s *correctedStore) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
-	data, version, err := s.Conditional.Read(ctx, key, limit)
-	if err == nil {
-		data = s.correctDocument(key, data)
-	}
+func (s *correctedStore) Read(ctx context.Context, key string, limit int64) (data []byte, version objstore.Version, err error) {
+	data, err = s.correctDocument(key, func() (stored []byte, err error) {
+		stored, version, err = s.Conditional.Read(ctx, key, limit)
+		return stored, err
+	})
 	return data, version, err
 }
 
 // ReadAged implements objstore.Versioned.
-func (s *correctedStore) ReadAged(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, time.Duration, error) {
-	data, version, age, err := s.Conditional.ReadAged(ctx, key, limit)
-	if err == nil {
-		data = s.correctDocument(key, data)
-	}
+func (s *correctedStore) ReadAged(ctx context.Context, key string, limit int64) (data []byte, version objstore.Version, age time.Duration, err error) {
+	data, err = s.correctDocument(key, func() (stored []byte, err error) {
+		stored, version, age, err = s.Conditional.ReadAged(ctx, key, limit)
+		return stored, err
+	})
 	return data, version, age, err
 }
 
-func (s *correctedStore) correctDocument(key string, data []byte) []byte {
-	if data = slices.Clone(data); strings.HasSuffix(key, ".json") && manifest.CorrectFlip(data) {
+// correctDocument returns what fetch reads, and undoes a flipped bit that a second read confirms.
+func (s *correctedStore) correctDocument(key string, fetch func() ([]byte, error)) (data []byte, err error) {
+	var corrected bool
+	err = objstore.Confirm(key, func() ([]byte, bool, error) {
+		stored, err := fetch()
+		data = slices.Clone(stored)
+		corrected = err == nil && strings.HasSuffix(key, ".json") && manifest.CorrectFlip(data)
+		return stored, corrected, err
+	})
+	if err == nil && corrected {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.documents[key] = true
 	}
-	return data
+	return data, err
 }
 
 // repaired returns the keys of the documents that were corrected.

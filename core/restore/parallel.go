@@ -78,12 +78,17 @@ func (t *transfer) read(ctx context.Context, b objstore.Store) ([]byte, error) {
 		t.reserved = size
 	}
 	content := make([]byte, object.Size)
-	if _, err := b.Get(ctx, t.key, content, 0); err != nil {
-		return nil, err
-	}
-	progressOf(ctx).Bytes.Add(object.Size)
 	id, _ := coldobject.ParseAnyKey(t.key)
-	return content, coldobject.Verify(ctx, id, content)
+	err = objstore.Confirm(t.key, func() ([]byte, bool, error) {
+		if _, err := b.Get(ctx, t.key, content, 0); err != nil {
+			content = nil
+			return nil, false, err
+		}
+		progressOf(ctx).Bytes.Add(object.Size)
+		err := coldobject.Verify(ctx, id, content)
+		return content, err != nil, err
+	})
+	return content, err
 }
 
 func (t *transfer) release() {

@@ -9,7 +9,7 @@ import (
 	"ursula/core/objstore"
 )
 
-// uniform has objects of one size. Reading one takes a second.
+// uniform has objects of one size. They fail their check, so a transfer reads each twice, in a second.
 type uniform struct {
 	objstore.Store
 	size int64
@@ -20,7 +20,7 @@ func (u uniform) Stat(context.Context, string) (objstore.Object, error) {
 }
 
 func (uniform) Get(_ context.Context, _ string, dst []byte, _ int64) (int, error) {
-	time.Sleep(time.Second)
+	time.Sleep(time.Second / 2)
 	return len(dst), nil
 }
 
@@ -32,11 +32,11 @@ func TestTransfersOverlapWithinTheirLimits(t *testing.T) {
 			sampled, count := make(chan struct{}), atOnce+1
 			time.AfterFunc(1500*time.Millisecond, func() { early = p.Done.Load(); close(sampled) })
 			err := eachObject(WithProgress(t.Context(), &p), make([]string, count), func(ctx context.Context, o *transfer) error {
-				_, _ = o.read(ctx, uniform{size: size}) // zeros fail the check
+				_, _ = o.read(ctx, uniform{size: size})
 				return nil
 			})
 			<-sampled
-			if err != nil || early != atOnce || p.Done.Load() != count || p.Total.Load() != count || p.Bytes.Load() != count*size {
+			if err != nil || early != atOnce || p.Done.Load() != count || p.Total.Load() != count || p.Bytes.Load() != 2*count*size {
 				t.Errorf("objects of %d bytes: %d at once, want %d; %+v, %v", size, early, atOnce, &p, err)
 			}
 		})

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -106,7 +107,7 @@ func retirement(ctx context.Context, b objstore.Conditional) (to string, copied 
 	case !errors.Is(err, objstore.ErrNotFound):
 		return "", false, err
 	}
-	text, _, err := b.Read(ctx, deletion.RetiringKey, maxRetiring)
+	text, err := readVerbatim(ctx, b, deletion.RetiringKey, maxRetiring)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return unnamed, false, nil
 	}
@@ -155,11 +156,21 @@ func duplicate(ctx context.Context, b objstore.Conditional, from, to string) err
 	if err != nil {
 		return err
 	}
-	content, _, err := b.Read(ctx, from, object.Size)
+	content, err := readVerbatim(ctx, b, from, object.Size)
 	if err != nil {
 		return err
 	}
 	return b.Put(ctx, to, content)
+}
+
+// readVerbatim returns an object as it is stored. Anything but an intact cold object takes two reads.
+func readVerbatim(ctx context.Context, b objstore.Conditional, key string, limit int64) (content []byte, err error) {
+	id, isCold := coldobject.ParseAnyKey(key)
+	err = objstore.Confirm(key, func() ([]byte, bool, error) {
+		content, _, err = b.Read(ctx, key, limit)
+		return content, err == nil && (!isCold || coldobject.Verify(ctx, id, content) != nil), err
+	})
+	return content, err
 }
 
 func eachKey(ctx context.Context, keys []string, do func(ctx context.Context, key string) error) error {

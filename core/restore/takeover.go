@@ -101,7 +101,7 @@ func rootKey(group uint32) string { return coldobject.Prefix(group) + "root.json
 
 // setAside renames a damaged document, so that a new one can be written.
 func setAside(ctx context.Context, b objstore.Conditional, key string) error {
-	content, _, err := b.Read(ctx, key, manifest.MaxRoot)
+	content, err := readVerbatim(ctx, b, key, manifest.MaxRoot)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package moving
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -323,16 +322,11 @@ func (b *Store) removeDeletedBackups(ctx context.Context) error {
 
 // loadTwice reads an object that the catalog cannot verify, and compares two reads. A damaged response would otherwise become the only copy.
 func (b *Store) loadTwice(ctx context.Context, object objstore.Object) ([]byte, error) {
-	content, again := make([]byte, object.Size), make([]byte, object.Size)
-	for _, dst := range [][]byte{content, again} {
-		if _, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, dst, 0); err != nil {
-			return nil, err
-		}
-	}
-	if !bytes.Equal(content, again) {
-		return nil, fmt.Errorf("get %s: %w: two reads differ", object.Key, objstore.ErrUnavailable)
-	}
-	return content, nil
+	content := make([]byte, object.Size)
+	return content, objstore.Confirm(object.Key, func() ([]byte, bool, error) {
+		_, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, content, 0)
+		return content, err == nil, err
+	})
 }
 
 // copyUnverified copies an object that the catalog cannot verify, unless the current store has a newer one or its backup is deleted.

@@ -103,10 +103,7 @@ func (c *copied) ReadAt(ctx context.Context, dst []byte, offset int64) (int, err
 	return c.memory.ReadAt(ctx, dst, offset)
 }
 
-func (c *copied) Forget() bool {
-	c.damaged = nil
-	return true
-}
+func (c *copied) Forget() { c.damaged = nil }
 
 func TestADamagedCopyIsReadOnceMore(t *testing.T) {
 	_, object := build(t, id, []coldobject.Range{text("v1/s", 1, 0, "hello")})

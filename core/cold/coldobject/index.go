@@ -168,11 +168,11 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 const tailSize = 64 << 10
 
 // ReadIndex reads and verifies an object's index, given the object's stored size. Any error is a *CorruptionError,
-// wraps formats.ErrNewer, or comes from src.
+// wraps formats.ErrNewer, or comes from src or objstore.Confirm.
 func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
 	index, err := readIndex(ctx, src, id, size)
-	if damagedCopy(src, err) {
-		return readIndex(ctx, src, id, size)
+	if c, ok := src.(Copy); ok && damaged(err) {
+		return reread(c, id, func(src Source) (*Index, error) { return readIndex(ctx, src, id, size) })
 	}
 	return index, err
 }

@@ -3,7 +3,6 @@ package coldobject
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"sync"
@@ -15,27 +14,9 @@ import (
 // Source is an object that can be read at an offset. ReadAt fills dst or returns an error. Only an unwrapped io.EOF
 // means the end of the object; an error that wraps io.EOF is a broken connection.
 //
-// A Source that reads through a cache should also implement Copy, so that a read can recover from damage in the cache.
+// A Source that reads from a store should also implement Copy.
 type Source interface {
 	ReadAt(ctx context.Context, dst []byte, offset int64) (int, error)
-}
-
-// Copy is a Source that may read from a copy of the stored object, for example in a cache. That copy can be damaged
-// while the stored object is intact. So a read that finds damage calls Forget, which drops any copy. Forget returns
-// true if the damaged bytes may have come from a copy, and the read is then retried once.
-type Copy interface {
-	Source
-	Forget() bool
-}
-
-func damaged(err error) bool {
-	_, ok := errors.AsType[*CorruptionError](err)
-	return ok
-}
-
-func damagedCopy(src Source, err error) bool {
-	c, ok := src.(Copy)
-	return ok && damaged(err) && c.Forget()
 }
 
 // Space is how many bytes of buffer a Read of [offset, offset+length) needs.
@@ -94,8 +75,8 @@ func (r *Reader) StoredRange(id ID, offset, length uint64) (from, size int64, ok
 
 // Read returns the bytes [offset, offset+length) of an object's uncompressed payload. The results are slices of buf,
 // which must be at least Space(offset, length) bytes long. Read fetches and verifies every block that overlaps the
-// range. The error is a *CorruptionError, formats.ErrNewer, an error of the source, or ErrLimit for a range beyond
-// MaxRead or MaxData.
+// range. The error is a *CorruptionError, formats.ErrNewer, an error of the source or of objstore.Confirm, or ErrLimit
+// for a range beyond MaxRead or MaxData.
 func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uint64, buf []byte) ([][]byte, error) {
 	if length > MaxRead || offset > MaxData || len(buf) < Space(offset, length) {
 		return nil, fmt.Errorf("read %s: %w: [%d, +%d) into %d bytes", id.Key(), ErrLimit, offset, length, len(buf))
@@ -105,8 +86,11 @@ func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uin
 	}
 	q := request{src: src, id: id, offset: offset, length: length, buf: buf[:Space(offset, length)]}
 	parts, err := r.read(ctx, q)
-	if damagedCopy(src, err) {
-		return r.read(ctx, q)
+	if c, ok := src.(Copy); ok && damaged(err) {
+		return reread(c, id, func(src Source) ([][]byte, error) {
+			q.src = src
+			return r.read(ctx, q)
+		})
 	}
 	return parts, err
 }

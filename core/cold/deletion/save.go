@@ -115,7 +115,7 @@ func (m Manifest) EndangeredBySplit(ctx context.Context, root *manifest.Root, ch
 	named := descendants{}
 	named.add(m.include(children))
 	for group := max(root.Group+1, uint32(m.Identity.Groups)); ; group++ {
-		descendant, err := m.confirmedRoot(ctx, group)
+		descendant, err := manifest.ReadRoot(ctx, m.Documents, group)
 		if err == nil {
 			named.add(m.include(complete.Children(descendant)))
 		}
@@ -316,7 +316,7 @@ func (m Manifest) otherParts(ctx context.Context, except uint32) (parts []*manif
 		if group == except {
 			continue
 		}
-		root, err := m.confirmedRoot(ctx, group)
+		root, err := manifest.ReadRoot(ctx, m.Documents, group)
 		absent := errors.Is(err, objstore.ErrNotFound)
 		var part *manifest.BackupPart
 		switch {

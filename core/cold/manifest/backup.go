@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/formats"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 )
@@ -94,12 +95,12 @@ func AdvanceBackup(ctx context.Context, b objstore.Conditional, id BackupID, par
 	if _, err = b.Create(ctx, key, data); !errors.Is(err, objstore.ErrConflict) {
 		return err
 	}
-	stored, version, err := b.Read(ctx, key, maxBackupPart)
-	if err != nil {
+	var earlier BackupPart
+	version, err := readDocument(ctx, b, key, maxBackupPart, &earlier)
+	if err != nil && !errors.Is(err, ErrDamaged) && !errors.Is(err, formats.ErrNewer) {
 		return err
 	}
-	var earlier BackupPart
-	if open(key, stored, &earlier) == nil && earlier.To > part.To {
+	if err == nil && earlier.To > part.To {
 		return fmt.Errorf("%w: a later leader has written %s", objstore.ErrConflict, key)
 	}
 	_, err = b.Replace(ctx, key, version, data)
@@ -113,12 +114,8 @@ const maxBackupPart = MaxRoot + 1<<10
 // if it fails validation.
 func ReadBackup(ctx context.Context, b objstore.Conditional, id BackupID, group uint32) (*BackupPart, error) {
 	key := id.key(group)
-	data, _, err := b.Read(ctx, key, maxBackupPart)
-	if err != nil {
-		return nil, err
-	}
 	part := new(BackupPart)
-	if err := open(key, data, part); err != nil {
+	if _, err := readDocument(ctx, b, key, maxBackupPart, part); err != nil {
 		return nil, err
 	}
 	if part.Root.Group != group {

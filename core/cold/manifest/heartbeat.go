@@ -86,12 +86,21 @@ func (e Ended) Deleted() bool { return !e.Again || e.Replaced }
 // ReadHeartbeat returns the current heartbeat and its age by the store's clock. The error wraps objstore.ErrNotFound if
 // there is none, and ErrDamaged if it fails validation.
 func ReadHeartbeat(ctx context.Context, b objstore.Conditional) (*Heartbeat, time.Duration, error) {
-	data, _, age, err := b.ReadAged(ctx, heartbeatKey, MaxHeartbeat)
+	h, _, age, err := readHeartbeat(ctx, b)
+	return h, age, err
+}
+
+// readHeartbeat also returns the version and the age of a damaged heartbeat.
+func readHeartbeat(ctx context.Context, b objstore.Conditional) (h *Heartbeat, version objstore.Version, age time.Duration, err error) {
+	h = new(Heartbeat)
+	err = load(heartbeatKey, h, func() (data []byte, err error) {
+		data, version, age, err = b.ReadAged(ctx, heartbeatKey, MaxHeartbeat)
+		return data, err
+	})
 	if err != nil {
-		return nil, 0, err
+		h = nil
 	}
-	h := new(Heartbeat)
-	return h, age, open(heartbeatKey, data, h)
+	return h, version, age, err
 }
 
 func (h *Heartbeat) encode() ([]byte, error) {
@@ -194,17 +203,13 @@ func (w *HeartbeatWriter) put(ctx context.Context, h Heartbeat, now time.Time, d
 func (w *HeartbeatWriter) reload(ctx context.Context) error {
 	w.stored, w.version = Heartbeat{}, ""
 	asked := time.Now()
-	data, version, age, err := w.objects.ReadAged(ctx, heartbeatKey, MaxHeartbeat)
-	if errors.Is(err, objstore.ErrNotFound) {
+	h, version, age, err := readHeartbeat(ctx, w.objects)
+	switch {
+	case errors.Is(err, objstore.ErrNotFound):
 		return nil
-	}
-	if err != nil {
-		return err
-	}
-	var h Heartbeat
-	if err := open(heartbeatKey, data, &h); errors.Is(err, ErrDamaged) {
-		h = Heartbeat{Store: w.store.Store}
-	} else if err != nil {
+	case errors.Is(err, ErrDamaged):
+		h = &Heartbeat{Store: w.store.Store}
+	case err != nil:
 		return err
 	}
 	if err := w.store.mayReplace(heartbeatKey, w.term, h.Store, h.Epoch, h.Term); err != nil {
@@ -213,6 +218,6 @@ func (w *HeartbeatWriter) reload(ctx context.Context) error {
 	if h.Epoch < w.store.Epoch {
 		h.Groups = nil // these statuses describe the roots of an earlier epoch
 	}
-	w.stored, w.version, w.written = h, version, asked.Add(-age)
+	w.stored, w.version, w.written = *h, version, asked.Add(-age)
 	return nil
 }

@@ -65,11 +65,8 @@ func ReadIdentity(ctx context.Context, b objstore.Conditional) (StoreIdentity, e
 }
 
 func readIdentity(ctx context.Context, b objstore.Conditional) (id StoreIdentity, _ objstore.Version, err error) {
-	data, version, err := b.Read(ctx, IdentityKey, maxIdentityBytes)
-	if err != nil {
-		return id, "", err
-	}
-	return id, version, open(IdentityKey, data, &id)
+	version, err := readDocument(ctx, b, IdentityKey, maxIdentityBytes, &id)
+	return id, version, err
 }
 
 // ForeignAdvice is for the operator of a node that finds another cluster's identity in its object store.

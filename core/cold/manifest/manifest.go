@@ -162,6 +162,28 @@ func open(key string, data []byte, content any) error {
 	return nil
 }
 
+// load decodes the document that fetch returns. It reports damage or a newer version, which no checksum covers, only
+// after objstore.Confirm has confirmed it.
+func load(key string, content any, fetch func() ([]byte, error)) error {
+	return objstore.Confirm(key, func() ([]byte, bool, error) {
+		data, err := fetch()
+		if err != nil {
+			return nil, false, err
+		}
+		err = open(key, data, content)
+		return data, err != nil, err
+	})
+}
+
+// readDocument loads a document of at most limit bytes. It also returns the version of a damaged one.
+func readDocument(ctx context.Context, b objstore.Conditional, key string, limit int64, content any) (version objstore.Version, err error) {
+	err = load(key, content, func() (data []byte, err error) {
+		data, version, err = b.Read(ctx, key, limit)
+		return data, err
+	})
+	return version, err
+}
+
 // maxConflicts limits the attempts of a conditional write. Few attempts are needed, because a former leader can cause
 // at most one conflict. At its next write, that leader learns that it is fenced, and stops writing.
 const maxConflicts = 8

@@ -84,12 +84,9 @@ func ReadRoot(ctx context.Context, b objstore.Conditional, group uint32) (*Root,
 }
 
 func readRoot(ctx context.Context, b objstore.Conditional, group uint32) (*Root, objstore.Version, error) {
-	data, version, err := b.Read(ctx, rootKey(group), MaxRoot)
-	if err != nil {
-		return nil, "", err
-	}
 	r := new(Root)
-	if err := open(rootKey(group), data, r); err != nil {
+	version, err := readDocument(ctx, b, rootKey(group), MaxRoot, r)
+	if err != nil {
 		return nil, "", err
 	}
 	if r.Group != group {
