@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	storehistory "ursula/control/stores"
 	"ursula/core/cold/coldobject"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
@@ -331,17 +330,13 @@ func (in *incident) failDisk(s *Server) bool {
 	return met
 }
 
-// startBytes is the free space that the manual demands for a restart, for each shard of the journal and for its directory.
-const startBytes = 4 << 10
-
 // fillDisk leaves a node little or no space. In a dense plan, the node may also have to start with that.
 func (in *incident) fillDisk(s *Server) bool {
-	served := s.last().serves()
-	free, mustRun := pick[int64](in.random, 0, 0, 8<<10, 100<<10), served
+	free, mustRun := pick[int64](in.random, 0, 0, 8<<10, 100<<10), s.last().serves()
 	// A start that is under way begins again: it may have freed files already, and the limit would take that space.
-	if plan := in.cluster.Plan; plan.Dense && (!mustRun || in.random.IntN(2) == 0) {
+	if in.cluster.Plan.Dense && (!mustRun || in.random.IntN(2) == 0) {
 		pick(in.random, s.Kill, s.PowerOff)()
-		free, mustRun = max(free, int64(plan.Shards+1)*startBytes), true
+		free, mustRun = max(free, s.spaceToStart()), true
 		s.Start() // its goroutines run once this one waits
 		in.cluster.Count("starts on a full disk", 1)
 	}
@@ -350,8 +345,7 @@ func (in *incident) fillDisk(s *Server) bool {
 	lift := in.limitSpace(s, free, in.length)
 	in.waitLeading(func() { in.cluster.noteFullDisk(pollEvery) }) // a permanent fault outlasts in.length
 	lift()
-	// The first start with an object store has to record it, which takes more space than a restart.
-	if mustRun && !s.Running() && (served || !strings.Contains(fmt.Sprint(s.Err()), storehistory.HistoryFile)) {
+	if mustRun && !s.Running() {
 		in.cluster.Fail(fmt.Errorf("%s exited on a full disk: %w", s, s.Err()))
 	}
 	return d.Faults() > before
