@@ -294,7 +294,7 @@ SIM_LENGTH ?= 20s
 .PHONY: sim-replay
 sim-replay: ## require equal traces of twenty seeds twice, and of one ten times under load, with SIM_LENGTH of faults
 	$(EXACT) ./integration/sim/exact
-	$(EXACT) ./integration/sim -v -run 'TestReplay$$' -sim.dense -sim.seed $(SIM_SEED) -sim.replays 20 -sim.length $(SIM_LENGTH)
+	URSULA_SIM_SCATTER=1 $(EXACT) ./integration/sim -v -run 'TestReplay$$' -sim.dense -sim.seed $(SIM_SEED) -sim.replays 20 -sim.length $(SIM_LENGTH)
 
 .PHONY: sim-mutants
 sim-mutants: SIM_FOR = 45m

@@ -33,6 +33,7 @@ func inBubble(t *testing.T, seed uint64, f func(*testing.T, *Schedule)) string {
 	}
 	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m", fmt.Sprint("-child=", seed))
 	child.Env = append(os.Environ(), Environment()...)
+	child.Env = append(child.Env, scatterVariable+"=1")
 	output, err := child.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, output)
@@ -72,6 +73,27 @@ func TestEverySourceOfChanceFollowsTheSeed(t *testing.T) {
 			t.Errorf("seed %d has the traces %q and %q; earlier seeds: %v", seed, first, second, seen)
 		}
 		seen[first] = true
+	}
+}
+
+// A select arms its timers in the order in which it locks their channels, and each draws its rank within an instant.
+func TestASelectOfSeveralTimersFollowsTheSeed(t *testing.T) {
+	race := func(*testing.T, *Schedule) {
+		var all sync.WaitGroup
+		for range 100 {
+			all.Go(func() {
+				for range 30 {
+					select {
+					case <-time.After(time.Second):
+					case <-time.After(time.Hour):
+					}
+				}
+			})
+		}
+		all.Wait()
+	}
+	if first, second := inBubble(t, 1, race), inBubble(t, 1, race); first != second {
+		t.Errorf("the traces are %q and %q", first, second)
 	}
 }
 

@@ -66,6 +66,11 @@ func edits() []edit {
 		{maps + "table.go", `(const maxTableCapacity =) \d+`, "$1 8192", 1},
 		begin(maps+"table.go", "(t *table) split", `if m.simFlat { fatal("exact: too many addresses in one map") }`),
 
+		// Neither does the order in which a select locks its channels, and arms their timers.
+		{"runtime/chan.go", `bubble +\*synctestBubble`, "$0; simSerial uintptr", 1},
+		{"runtime/chan.go", `lockInit\(&c\.lock,`, "c.simSerial = simChannels.Add(1); $0", 1},
+		begin("runtime/select.go", "(c *hchan) sortkey", "if sim.on { return c.simSerial }"),
+
 		// A mutex uses the bubble's clock, and does not stop it.
 		begin("runtime/sema.go", "internal_sync_nanotime", "if b := getg().bubble; b != nil && sim.on { return b.now }"),
 		begin("runtime/runtime2.go", "(w waitReason) isIdleInSynctest", "if sim.active && w.isMutexWait() { return true }"),
