@@ -93,9 +93,12 @@ func Replaced(old, by string, list uint64) Goal {
 	}
 }
 
-// AllVoters is reached when no group has fewer voters than replicas, reachable or not. Until then, the loss of one more
-// disk can stop a group.
+// AllVoters is reached when every group has committed as many voters as replicas, reachable or not. Until then, the loss
+// of one more disk can stop a group.
 func AllVoters(s Status) (bool, string) {
+	if len(s.Groups) == 0 {
+		return false, ErrNoStatus.Error()
+	}
 	staying, short := 0, 0
 	for _, m := range s.Members {
 		if m.State != membership.Leaving {
@@ -103,7 +106,7 @@ func AllVoters(s Status) (bool, string) {
 		}
 	}
 	for _, g := range s.Groups {
-		if len(g.Voters) < min(s.PerGroup, staying) {
+		if !g.Settled || len(g.Voters) < min(s.PerGroup, staying) {
 			short++
 		}
 	}

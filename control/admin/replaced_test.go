@@ -17,12 +17,16 @@ func TestAReplacementEndsWhenAllGroupsHaveTheirVoters(t *testing.T) {
 	for _, id := range []string{"1", "2", "3", "4"} {
 		s.Members = append(s.Members, placement.MemberStatus{ID: id, State: membership.Active})
 	}
-	s.PerGroup, s.Groups = 3, []placement.GroupStatus{{Voters: []string{"1", "2", "3"}}, {ID: 1, Voters: []string{"1", "2"}}}
+	s.PerGroup, s.Groups = 3, []placement.GroupStatus{{Settled: true, Voters: []string{"1", "2", "3"}}, {ID: 1, Settled: true, Voters: []string{"1", "2"}}}
 	goal := admin.Replaced("4", "4", 0)
 	if reached, progress := goal(s); reached || progress != "1 of 2 groups lack a voter" {
 		t.Errorf("with two voters: %v, %q", reached, progress)
 	}
-	s.Groups[1].Voters = []string{"1", "2", "4"}
+	s.Groups[1].Voters, s.Groups[1].Settled = []string{"1", "2", "4"}, false
+	if reached, _ := goal(s); reached {
+		t.Error("an uncommitted promotion counts")
+	}
+	s.Groups[1].Settled = true
 	if reached, progress := goal(s); !reached {
 		t.Errorf("with three voters: %q", progress)
 	}
@@ -42,9 +46,22 @@ func TestAReplacementOnRelease02IsAwaited(t *testing.T) {
 	}
 	var s admin.Status
 	s.Members = []placement.MemberStatus{{ID: "1", State: membership.Active}}
+	s.Groups = []placement.GroupStatus{{Settled: true, Voters: []string{"1"}}}
 	for s.Roster = 6; s.Roster <= 7; s.Roster++ {
 		if reached, progress := admin.Replaced("1", "1", list)(s); reached != (s.Roster == 7) {
 			t.Errorf("with version %d of the member list: %v, %q", s.Roster, reached, progress)
+		}
+	}
+}
+
+// A node that has just started reports no members and no groups.
+func TestAnEmptyStatusReachesNoGoal(t *testing.T) {
+	for i, goal := range []admin.Goal{
+		admin.AllVoters, admin.Healthy, admin.MayRestart("1"), admin.Restarted("1"),
+		admin.Joined("1", 1), admin.Left("1", 1), admin.Replaced("1", "2", 1), admin.Drained("1", 1), admin.Undrained("1", 1),
+	} {
+		if reached, progress := goal(admin.Status{}); reached {
+			t.Errorf("goal %d: %s", i, progress)
 		}
 	}
 }
