@@ -177,7 +177,15 @@ func (m *machine) drop(index uint64) {
 
 // Heal reports whether the replica's stream index needs a repair. It does not repair the index itself: a repair runs when Raft delivers a committed
 // log entry, and after a failure also before each snapshot. So if Heal returns true, the caller should propose a command.
-func (e *Engine) Heal() (damaged bool) { return e.dropping.Load() || e.replica.Err() != nil }
+//
+// A replica that has dropped entries cannot be repaired once it is the only voter. Heal then reports a fatal error,
+// because a restart replays those entries.
+func (e *Engine) Heal() (damaged bool) {
+	if slices.Equal(e.Voters(), []string{e.options.NodeID}) && !e.repairPause.active() && e.dropping.Load() { // a running repair may still succeed
+		e.options.OnFatal(fmt.Errorf("group %d: %w, but no other voter is left: start the node again", e.options.Group, errDropped))
+	}
+	return e.dropping.Load() || e.replica.Err() != nil
+}
 
 // NeedsEntries reports whether the replica can take no snapshot until it is given further log entries. It needs one to
 // begin a repair, and afterwards all that the copied state includes.

@@ -140,6 +140,31 @@ func TestAFailedRepairIsReportedIfTheOtherVoterWasRemovedMeanwhile(t *testing.T)
 	})
 }
 
+func TestAFailedRepairIsReportedIfTheOtherVoterIsRemovedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "a")
+		defer time.Sleep(time.Minute)
+		defer c.close()
+		var fatal atomic.Bool
+		c.nodes["a"].options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
+		a, beginRepair := prepareRepair(t, c, raftgroup.Repair{
+			Peer: func(context.Context, string, uint64) (io.ReadCloser, error) { return nil, failSlowly() },
+		})
+		c.admit("b")
+		beginRepair()
+		time.Sleep(time.Minute)
+		if !a.Heal() || fatal.Load() {
+			t.Fatalf("the node does not wait for the other voter: %+v", a.View())
+		}
+		_, b := c.leader("b")
+		err := b.Remove(t.Context(), "b")
+		time.Sleep(time.Minute)
+		if !a.Heal() || !fatal.Load() {
+			t.Fatalf("the node still waits; removal: %v; %+v", err, a.View())
+		}
+	})
+}
+
 // prepareRepair gives the only member, a, an index and the sources to repair it. begin appends "1", which finds the
 // index damaged, and returns during the repair.
 func prepareRepair(t *testing.T, c *cluster, sources raftgroup.Repair) (a *raftgroup.Engine, begin func()) {
