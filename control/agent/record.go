@@ -102,7 +102,7 @@ const maxConflicts = 10
 func (o objects) updateRecord(ctx context.Context, change func(*Record) error) error {
 	for range maxConflicts {
 		var r Record
-		version, err := o.read(ctx, recordKey, &r)
+		version, err := objects{readTwice{o.bucket}}.read(ctx, recordKey, &r)
 		if err != nil {
 			return err
 		}
@@ -114,6 +114,18 @@ func (o objects) updateRecord(ctx context.Context, change func(*Record) error) e
 		}
 	}
 	return fmt.Errorf("%s: %w", recordKey, objstore.ErrConflict)
+}
+
+// readTwice is a store for objects that have no checksum and are written back, which would make a damaged response permanent.
+type readTwice struct{ objstore.Conditional }
+
+// Read implements objstore.Versioned.
+func (s readTwice) Read(ctx context.Context, key string, limit int64) (text []byte, version objstore.Version, err error) {
+	err = objstore.Confirm(key, func() ([]byte, bool, error) {
+		text, version, err = s.Conditional.Read(ctx, key, limit)
+		return text, err == nil, err
+	})
+	return text, version, err
 }
 
 // Object keys, relative to the prefix that contains cluster.json.
