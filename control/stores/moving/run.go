@@ -322,10 +322,16 @@ func (b *Store) removeDeletedBackups(ctx context.Context) error {
 
 // loadTwice reads an object that the catalog cannot verify, and compares two reads. A damaged response would otherwise become the only copy.
 func (b *Store) loadTwice(ctx context.Context, object objstore.Object) ([]byte, error) {
-	content := make([]byte, object.Size)
-	return content, objstore.Confirm(object.Key, func() ([]byte, bool, error) {
-		_, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, content, 0)
-		return content, err == nil, err
+	content := make([]byte, object.Size+1) // the listed size has no checksum either
+	return content[:object.Size], objstore.Confirm(object.Key, func() ([]byte, bool, error) {
+		n, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, content, 0)
+		if err != nil && err != io.EOF {
+			return nil, false, err
+		}
+		if int64(n) != object.Size {
+			return nil, false, fmt.Errorf("get %s: %w: it does not have the listed size", object.Key, objstore.ErrUnavailable)
+		}
+		return content[:n], true, nil
 	})
 }
 
