@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
 	"sync"
@@ -34,12 +35,20 @@ func (b *Store) Put(ctx context.Context, key string, parts ...[]byte) error {
 // replicate pushes a copy of an object to the peers. It does not use parts after it returns.
 func (b *Store) replicate(ctx context.Context, l *keyLock, parts [][]byte) error {
 	peers, size := b.peers(l.key), int64(objstore.Size(parts))
-	open := func(ctx context.Context) io.Reader {
-		return &localReader{ctx: ctx, store: b.local, key: l.key, left: size}
-	}
-	if b.distant && len(peers) > 0 {
+	var open func(context.Context) io.Reader
+	switch {
+	case len(peers) == 0:
+	case b.distant:
 		content := slices.Concat(parts...)
 		open = func(context.Context) io.Reader { return bytes.NewReader(content) }
+	default:
+		var sum uint32
+		for _, part := range parts {
+			sum = crc32.Update(sum, crc32.IEEETable, part)
+		}
+		open = func(ctx context.Context) io.Reader {
+			return &localReader{ctx: ctx, store: b.local, key: l.key, left: size, want: sum}
+		}
 	}
 	push := func(ctx context.Context, peer string) error {
 		err := b.remote.Put(ctx, peer, l.key, size, open(ctx))
@@ -62,9 +71,12 @@ type localReader struct {
 	key    string
 	offset int64
 	left   int64
+
+	sum, want uint32 // checksums of what was read, and of what was put
 }
 
-// Read implements io.Reader. An object that ends early was replaced or damaged.
+// Read implements io.Reader. An object that ends early was replaced or damaged. Read withholds the end of one that
+// differs from what was put, because one faulty disk would otherwise damage every copy.
 func (r *localReader) Read(p []byte) (int, error) {
 	if r.left == 0 {
 		return 0, io.EOF
@@ -73,6 +85,10 @@ func (r *localReader) Read(p []byte) (int, error) {
 	n, err := r.store.Get(r.ctx, r.key, p, r.offset)
 	r.offset += int64(n)
 	r.left -= int64(n)
+	r.sum = crc32.Update(r.sum, crc32.IEEETable, p[:n])
+	if r.left == 0 && r.sum != r.want {
+		return 0, errors.New("the local copy differs from what was written")
+	}
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
 	}
