@@ -82,7 +82,7 @@ func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string
 			return nil, err
 		}
 		if !v.present[key] && len(missing) == 0 {
-			objstore.Source{Store: v.objects, Key: key}.Forget() // a cache may remember an object that is gone
+			objstore.Forget(v.objects, key) // a cache may remember an object that is gone
 			if object, err := v.objects.Stat(ctx, key); err == nil {
 				v.present[key] = object.Size > 0
 			} else if !errors.Is(err, objstore.ErrNotFound) {

@@ -12,7 +12,7 @@ const confirmReads = 4
 // response is not suspect or equals the previous one, and returns that call's error. A response is suspect if it fails
 // verification, or cannot be verified. If the responses keep differing, the error wraps only ErrUnavailable.
 //
-// The reads must not be served from a cache.
+// The reads must not be served from a cache: see Reread.
 func Confirm(key string, read func() (response []byte, suspect bool, err error)) error {
 	var previous [sha256.Size]byte
 	for range confirmReads {

@@ -46,9 +46,6 @@ func (s Source) ReadAt(ctx context.Context, dst []byte, offset int64) (int, erro
 	return s.Store.Get(ctx, s.Key, dst, offset)
 }
 
-// Forget calls Forget for the object.
-func (s Source) Forget() { Forget(s.Store, s.Key) }
-
 type readOnce struct{}
 
 // ReadOnce returns a context for reads that bypass caches, for bytes that will not be read again soon.
@@ -56,6 +53,17 @@ func ReadOnce(ctx context.Context) context.Context { return context.WithValue(ct
 
 // IsReadOnce reports whether a context comes from ReadOnce.
 func IsReadOnce(ctx context.Context) bool { return ctx.Value(readOnce{}) != nil }
+
+type reread struct{}
+
+// Reread returns a context for reads that follow a damaged response. Every cache on their way, a peer's too, evicts the
+// object and is bypassed.
+func Reread(ctx context.Context) context.Context {
+	return context.WithValue(ReadOnce(ctx), reread{}, true)
+}
+
+// IsReread reports whether a context comes from Reread.
+func IsReread(ctx context.Context) bool { return ctx.Value(reread{}) != nil }
 
 type listAll struct{}
 

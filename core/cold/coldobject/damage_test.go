@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
 )
 
 // sample has a full block and a short one.
@@ -90,20 +91,18 @@ func TestReadBeyondTheDataIsCorruption(t *testing.T) {
 	}
 }
 
-// copied is an object whose copy is damaged until it is forgotten.
+// copied is an object whose cached copy is damaged.
 type copied struct {
 	memory
-	damaged memory // nil after Forget
+	damaged memory
 }
 
 func (c *copied) ReadAt(ctx context.Context, dst []byte, offset int64) (int, error) {
-	if c.damaged != nil {
+	if !objstore.IsReread(ctx) {
 		return c.damaged.ReadAt(ctx, dst, offset)
 	}
 	return c.memory.ReadAt(ctx, dst, offset)
 }
-
-func (c *copied) Forget() { c.damaged = nil }
 
 func TestADamagedCopyIsReadOnceMore(t *testing.T) {
 	_, object := build(t, id, []coldobject.Range{text("v1/s", 1, 0, "hello")})

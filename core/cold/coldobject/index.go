@@ -171,8 +171,8 @@ const tailSize = 64 << 10
 // wraps formats.ErrNewer, or comes from src or objstore.Confirm.
 func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
 	index, err := readIndex(ctx, src, id, size)
-	if c, ok := src.(Copy); ok && damaged(err) {
-		return reread(c, id, func(src Source) (*Index, error) { return readIndex(ctx, src, id, size) })
+	if suspect(src, err) {
+		return reread(ctx, src, id, func(ctx context.Context, src Source) (*Index, error) { return readIndex(ctx, src, id, size) })
 	}
 	return index, err
 }

@@ -14,7 +14,7 @@ import (
 // Source is an object that can be read at an offset. ReadAt fills dst or returns an error. Only an unwrapped io.EOF
 // means the end of the object; an error that wraps io.EOF is a broken connection.
 //
-// A Source that reads from a store should also implement Copy.
+// Reads report damage only after objstore.Confirm has confirmed it, with a context of objstore.Reread.
 type Source interface {
 	ReadAt(ctx context.Context, dst []byte, offset int64) (int, error)
 }
@@ -86,9 +86,9 @@ func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uin
 	}
 	q := request{src: src, id: id, offset: offset, length: length, buf: buf[:Space(offset, length)]}
 	parts, err := r.read(ctx, q)
-	if c, ok := src.(Copy); ok && damaged(err) {
-		return reread(c, id, func(src Source) ([][]byte, error) {
-			q.src = src
+	if suspect(src, err) {
+		return reread(ctx, src, id, func(ctx context.Context, src Source) ([][]byte, error) {
+			q.src, q.uncached = src, true
 			return r.read(ctx, q)
 		})
 	}
@@ -97,6 +97,7 @@ func (r *Reader) Read(ctx context.Context, src Source, id ID, offset, length uin
 
 func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error) {
 	l, known := r.layouts.Get(q.id)
+	known = known && !q.uncached
 	var tableErr error
 	if !known {
 		if err := q.readHead(ctx); err != nil {
@@ -116,7 +117,7 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 	case err == nil && !known && tableErr == nil:
 		r.layouts.Add(q.id, l)
 	case err != nil && damaged(err):
-		r.Forget(q.id) // the cached layout may have been read from a damaged copy of the object (see Copy)
+		r.Forget(q.id) // the cached layout may have been read from a damaged response
 		err = cmp.Or(tableErr, err)
 	}
 	return parts, err
@@ -145,6 +146,7 @@ type request struct {
 	id             ID
 	offset, length uint64
 	buf            []byte
+	uncached       bool // ignore a cached layout, so that all attempts request the same bytes
 
 	head  []byte // the object's first bytes, a slice of buf; nil unless readHead has read them
 	whole bool   // the head field holds the entire object

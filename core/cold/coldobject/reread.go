@@ -9,25 +9,22 @@ import (
 	"ursula/core/objstore"
 )
 
-// Copy is a Source whose responses can be damaged while the stored object is intact, in a cache or in transit. A read
-// of a Copy reports damage only after objstore.Confirm has confirmed it.
-type Copy interface {
-	Source
-	// Forget evicts the object from any cache.
-	Forget()
-}
-
 func damaged(err error) bool {
 	_, ok := errors.AsType[*CorruptionError](err)
 	return ok
 }
 
-// reread repeats a read that has found damage. The first read is not compared, so that intact reads compute no digest.
-func reread[T any](src Copy, id ID, read func(Source) (T, error)) (result T, err error) {
+// suspect reports whether a read has found damage that may have arisen in a cache or in transit.
+func suspect(src Source, err error) bool {
+	_, inMemory := src.(memory)
+	return !inMemory && damaged(err)
+}
+
+// reread repeats a suspect read. The first read is not compared, so that intact reads compute no digest.
+func reread[T any](ctx context.Context, src Source, id ID, read func(context.Context, Source) (T, error)) (result T, err error) {
 	err = objstore.Confirm(id.Key(), func() ([]byte, bool, error) {
-		src.Forget()
 		responses := digested{src, sha256.New()}
-		result, err = read(responses)
+		result, err = read(objstore.Reread(ctx), responses)
 		return responses.digest.Sum(nil), damaged(err), err
 	})
 	return result, err

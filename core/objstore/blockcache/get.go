@@ -19,6 +19,9 @@ func (c *Cache) Get(ctx context.Context, key string, dst []byte, offset int64) (
 		return 0, err
 	}
 	if len(dst) == 0 || offset < 0 || objstore.CheckKey(key) != nil || objstore.IsReadOnce(ctx) {
+		if objstore.IsReread(ctx) {
+			c.Forget(key)
+		}
 		return c.store.Get(ctx, key, dst, offset)
 	}
 	for n := 0; ; {

@@ -258,16 +258,22 @@ func (m *Mirror) download(ctx context.Context, peer, key string) ([]byte, error)
 		return nil, fmt.Errorf("%w: %d bytes", objstore.ErrTooLarge, object.Size)
 	}
 	content := make([]byte, object.Size)
-	if n, err := m.options.Remote.Get(ctx, peer, key, content, 0); n < len(content) {
-		if err == io.EOF {
-			err = io.ErrUnexpectedEOF
+	err = objstore.Confirm(key, func() ([]byte, bool, error) {
+		if n, err := m.options.Remote.Get(ctx, peer, key, content, 0); n < len(content) {
+			if err == io.EOF {
+				err = io.ErrUnexpectedEOF
+			}
+			return nil, false, err
 		}
+		err := m.options.Catalog.Verify(key, content)
+		if err == nil || errors.Is(err, formats.ErrNewer) {
+			return nil, false, err
+		}
+		ctx = objstore.Reread(ctx)
+		return content, true, fmt.Errorf("%w: %w", errDamaged, err)
+	})
+	if err != nil {
 		return nil, err
-	}
-	if err := m.options.Catalog.Verify(key, content); errors.Is(err, formats.ErrNewer) {
-		return nil, err
-	} else if err != nil {
-		return nil, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	return content, nil
 }

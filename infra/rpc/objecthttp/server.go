@@ -126,6 +126,9 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, errRange)
 		return
 	}
+	if r.Header.Get("Cache-Control") == "no-cache" {
+		r = r.WithContext(objstore.Reread(r.Context()))
+	}
 	object, err := s.store.Stat(r.Context(), r.PathValue("key"))
 	switch {
 	case err != nil:
