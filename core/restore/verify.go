@@ -194,7 +194,9 @@ func (v *verifier) current(ctx context.Context, s *source, live *liveStore) erro
 				return nil, err
 			}
 		}
-		unread = s.readRoots(ctx)
+		if unread = s.readRoots(ctx); isFinding(unread) {
+			unread = fmt.Errorf("%w (so the current state of all groups is unchecked)", unread)
+		}
 		w, err = v.check(ctx, s, unread)
 		return s.roots, err
 	})
