@@ -88,7 +88,7 @@ func TestBackupsAreRestored(t *testing.T) {
 		if _, err := restore.CopyBackup(t.Context(), s, copies, "old"); err != nil {
 			t.Fatal(err)
 		}
-		if again, err := restore.CopyBackup(t.Context(), s, copies, "old"); err != nil || again != 0 {
+		if again, err := restore.CopyBackup(t.Context(), s, copies, "old"); err != nil || again.Bytes != 0 {
 			t.Errorf("the second copy took %d bytes, %v", again, err)
 		}
 
@@ -251,22 +251,49 @@ func TestASplitAfterARestoreReusesNoGroupOfANewerBackup(t *testing.T) {
 	})
 }
 
+// copiedTwice returns a store with two copied backups that are named daily.
+func copiedTwice(t *testing.T) shared {
+	s, copies := newShared(t), newShared(t)
+	n := open(t, s.options(t, faultfs.New()))
+	for i := range 2 {
+		create(t, n, i)
+		err := n.Cold().Backups.CreateBackup(t.Context(), "daily", fmt.Sprint("r", i))
+		checkpoint()
+		copyBackup(t, s, copies, "daily")
+		if err := errors.Join(err, n.Cold().Backups.DeleteBackup(t.Context(), "daily"), n.Delete(t.Context(), name(i))); err != nil {
+			t.Fatal(err)
+		}
+		checkpoint()
+	}
+	closeNode(t, n)
+	return copies
+}
+
+func TestTheFallbackToAnOlderBackupIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		contents := contentsOf(t, copiedTwice(t))
+		check := func(name, want string) {
+			t.Helper()
+			from, to := storeWith(t, contents), newShared(t)
+			if c, err := restore.CopyBackup(t.Context(), from, newShared(t), name); err != nil || c.Fallback != want {
+				t.Errorf("copy of %s: %+v, %v", name, c, err)
+			}
+			o := restore.Options{Backup: name, To: to, Node: to.options(t, faultfs.New())}
+			if r, err := restore.Restore(t.Context(), from, o); err != nil || r.Fallback != want {
+				t.Errorf("restore of %s: %+v, %v", name, r, err)
+			}
+		}
+		check("daily", "")
+		delete(contents, "backups/daily/r1/g00002.json")
+		check("daily", "daily-r0")
+		check("daily-r0", "")
+	})
+}
+
 // A group has one note for each name, and a store of copies may have several backups of one name.
 func TestARestoreKeepsAnEarlierBackupOfTheSameName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, copies := newShared(t), newShared(t)
-		n := open(t, s.options(t, faultfs.New()))
-		for i := range 2 {
-			create(t, n, i)
-			err := n.Cold().Backups.CreateBackup(t.Context(), "daily", fmt.Sprint("r", i))
-			checkpoint()
-			copyBackup(t, s, copies, "daily")
-			if err := errors.Join(err, n.Cold().Backups.DeleteBackup(t.Context(), "daily"), n.Delete(t.Context(), name(i))); err != nil {
-				t.Fatal(err)
-			}
-			checkpoint()
-		}
-		closeNode(t, n)
+		copies := copiedTwice(t)
 		restoreAndSweep(t, copies, "daily", func(n *node.Node) { expect(t, n, 1, "kept 1") })
 		expectWhole(t, copies, "daily", "daily-r0")
 	})

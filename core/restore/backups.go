@@ -40,6 +40,16 @@ func (s *source) openBackup(ctx context.Context, name string, orPartial bool) er
 	return fmt.Errorf("%w: %s is not in the store, or lacks parts; %s", manifest.ErrNoBackup, name, otherBackups(ids, name))
 }
 
+// fallback returns the dated name of the open backup if a newer one has the requested name, and otherwise "". openBackup
+// skips a backup that lacks parts, because an interrupted copy leaves one.
+func (s *source) fallback(ctx context.Context, name string) (string, error) {
+	ids, err := manifest.Backups(ctx, s.backend, 1)
+	if slices.ContainsFunc(ids, func(id manifest.BackupID) bool { return id.Name == name && id.Request > s.backup.Request }) {
+		return datedName(s.backup), nil
+	}
+	return "", err
+}
+
 // otherBackups names the newest backups with another name. No command lists those that a store had at an earlier time.
 func otherBackups(ids []manifest.BackupID, except string) string {
 	const most = 40

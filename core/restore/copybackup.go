@@ -21,24 +21,33 @@ import (
 	"ursula/core/stream"
 )
 
-// CopyBackup copies a named backup to another store, from which it can be restored, and returns how many bytes that took. Backups of the same
+// CopyBackup copies a named backup to another store, from which it can be restored. Backups of the same
 // history share their objects there, too. The backup is there once it is complete; after an error the copy can be repeated.
 //
 // A cluster that was restored in place in two stores has two histories, which use the same keys for different objects. If
 // the store has a backup or an object of another history, CopyBackup changes nothing, and the error wraps ErrDiverged.
-func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string) (int64, error) {
+func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string) (c CopyReport, err error) {
 	s := &source{backend: from}
 	if err := s.open(ctx, name); err != nil {
-		return 0, err
+		return c, err
+	}
+	if c.Fallback, err = s.fallback(ctx, name); err != nil {
+		return c, err
 	}
 	if err := s.claimCopy(ctx, to); err != nil {
-		return 0, err
+		return c, err
 	}
-	copied, err := s.copyTo(ctx, to)
+	c.Bytes, err = s.copyTo(ctx, to)
 	if errors.Is(err, objstore.ErrNotFound) {
 		err = cmp.Or(s.confirmBackup(ctx), err)
 	}
-	return copied, err
+	return c, err
+}
+
+// CopyReport is the result of CopyBackup.
+type CopyReport struct {
+	Bytes    int64  // that the target lacked
+	Fallback string // see Report
 }
 
 // copyTo copies the backup's objects, and then its parts.

@@ -161,7 +161,11 @@ func (p *Plan) openStore(ctx context.Context) (err error) {
 	if p.present, err = readPresent(ctx, s); err != nil || o.Backup == "" {
 		return err
 	}
-	return s.openBackup(ctx, o.Backup, true)
+	if err := s.openBackup(ctx, o.Backup, true); err != nil {
+		return err
+	}
+	p.Fallback, err = s.fallback(ctx, o.Backup)
+	return err
 }
 
 // load rebuilds the chosen states, and makes them fit together.

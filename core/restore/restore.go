@@ -85,6 +85,7 @@ type Report struct {
 	Losses    []error       // what only Options.Partial accepts
 	Kept      string        // the named backup with the state that the store had; "" if none is needed
 	Renamed   []string      // the new names of backups that have the name of a newer one
+	Fallback  string        // the dated name of the restored backup, if a newer one of the requested name lacks parts
 	Refreshed bool          // Execute has moved on to newer roots, because the running cluster deleted objects of the plan's
 	Copied    int64         // bytes of cold objects that were copied
 }

@@ -34,6 +34,7 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 		fmt.Fprintf(w, "renamed: a backup with the name of a newer one is kept as %s\n", name)
 	}
 	printLosses(w, r)
+	printFallback(w, r.Fallback)
 	if r.Uncovered > 0 {
 		fmt.Fprintf(w, "warning: %d of %d groups are in none of these directories, and lack all appends after their last checkpoint. "+
 			"If other nodes have survived, pass their directories too\n", r.Uncovered, len(r.Groups))
@@ -49,6 +50,12 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 	}
 	printKept(w, r, source)
 	return nil
+}
+
+func printFallback(w io.Writer, older string) {
+	if older != "" {
+		fmt.Fprintf(w, "warning: the newest backup of this name is incomplete, so this is the older backup %q\n", older)
+	}
 }
 
 func printKept(w io.Writer, r *restore.Report, source coldstore.Description) {

@@ -150,7 +150,8 @@ func copyBackup(cmd *cobra.Command, source, target coldstore.Description, name s
 	if err != nil {
 		return fmt.Errorf("copy backup %s to %s: %w", name, target, err)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "backup %s is in %s; %d bytes were not there yet\n", name, target, copied)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "backup %s is in %s; %d bytes were not there yet\n", name, target, copied.Bytes)
+	printFallback(cmd.ErrOrStderr(), copied.Fallback)
 	printUnchecked(cmd.ErrOrStderr(), earlierObjects, target)
 	return err
 }
