@@ -112,11 +112,11 @@ func onStoreCalls(choose func(*striker) StoreFault) func(*incident) bool {
 	}
 }
 
-// flipStoreBits spares the servers that start, and the probes and checks of a store: a server rightly refuses a store that fails them.
+// flipStoreBits spares the probes and checks of a store: a server rightly refuses a store that fails them.
 func (in *incident) flipStoreBits() bool {
 	s := in.newStriker()
 	return s.finish(in.lasting.Done(), in.cluster.AddStoreFault(func(r StoreRequest) StoreFault {
-		if r.Write || !r.Server.last().serves() || strings.HasPrefix(r.Key, "probe/") || strings.HasPrefix(r.Key, "check/") {
+		if r.Write || strings.HasPrefix(r.Key, "probe/") || strings.HasPrefix(r.Key, "check/") {
 			return StoreFault{}
 		}
 		return strike(s, r.kind(), func(*striker) StoreFault { return StoreFault{FlipBit: true} })
