@@ -359,7 +359,7 @@ func (r *Recovery) publish(ctx context.Context, j datadir.Journal) error {
 			return errTakenOver
 		}
 		var file ClusterIdentity
-		version, err := o.read(ctx, identityKey, &file)
+		version, err := objects{readTwice{o.bucket}}.read(ctx, identityKey, &file)
 		if err == nil && version == "" {
 			file, err = next, o.write(ctx, identityKey, "", next)
 		}
