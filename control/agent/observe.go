@@ -305,7 +305,7 @@ func (a *Agent) refreshEdgeCertificate(ctx context.Context, v *View) {
 func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
 	s, err := rollout.Processes{}.Probe(ctx, o.self())
 	switch {
-	case err == nil:
+	case err == nil && len(s.Groups) > 0: // see admin.ErrNoStatus
 		return Serving, s
 	case errors.Is(err, rollout.ErrDown):
 		return Down, s
