@@ -72,7 +72,9 @@ func TestARedirectedChangeIsNoSuccess(t *testing.T) {
 }
 
 func TestAPlanFillsAnEmptyFileBehindALink(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"node":"1"}`) }))
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"node":"1","members":[{"id":"1"}]}`)
+	}))
 	defer server.Close()
 	file, link := filepath.Join(t.TempDir(), "plan"), filepath.Join(t.TempDir(), "link")
 	if err := errors.Join(os.WriteFile(file, nil, 0o644), os.Symlink(file, link)); err != nil {

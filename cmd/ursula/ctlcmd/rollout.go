@@ -18,6 +18,7 @@ import (
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/listing"
 	"ursula/cmd/ursula/usage"
+	"ursula/control/admin"
 	"ursula/control/rollout"
 	"ursula/core/base/quantity"
 	"ursula/core/storage/vfs"
@@ -206,6 +207,9 @@ func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error
 			return nil, err
 		}
 		s, err := client.Status(ctx)
+		if err == nil && len(s.Members)+len(missing) == 0 {
+			s, err = awaitMembers(ctx, client)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -223,4 +227,15 @@ func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error
 		}
 	}
 	return nodes, nil
+}
+
+// awaitMembers returns the first status that lists the members. A node has one about a second after its start.
+func awaitMembers(ctx context.Context, client *admin.Client) (s admin.Status, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, 10*time.Second, admin.ErrNoStatus)
+	defer cancel()
+	err = client.Await(ctx, func(now admin.Status) (bool, string) {
+		s = now
+		return len(s.Members) > 0, ""
+	}, func(string) {})
+	return s, err
 }
