@@ -3,6 +3,9 @@ package moving_test
 import (
 	"context"
 	"iter"
+	"log/slog"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,4 +51,16 @@ func TestADamagedListingTruncatesNoBackup(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestADamagedResponseIsNoDamagedObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		o := options(t, faultfs.New())
+		put(t, o.Former, objects...)
+		o.Former, o.Logger = flipsOnce{o.Former, new(atomic.Bool)}, slog.New(slog.NewTextHandler(&log, nil))
+		if over := moving.New(o).Run(t.Context(), state{}); !over || strings.Contains(log.String(), "ERROR") {
+			t.Errorf("over: %v\n%s", over, &log)
+		}
+	})
 }
