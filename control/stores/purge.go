@@ -303,9 +303,9 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 		if !ok {
 			continue
 		}
-		part, err := manifest.ReadBackup(ctx, former, id, group)
-		if errors.Is(err, objstore.ErrNotFound) && documents != nil { // it was taken after the change of store
-			part, err = manifest.ReadBackup(ctx, documents, id, group)
+		part, err := manifest.ReadBackup(ctx, cmp.Or(documents, former), id, group) // the copy that will remain
+		if errors.Is(err, objstore.ErrNotFound) && documents != nil {
+			part, err = manifest.ReadBackup(ctx, former, id, group)
 		}
 		if errors.Is(err, objstore.ErrNotFound) {
 			continue

@@ -125,4 +125,10 @@ func checkPurgeWithBackup(t *testing.T, copied bool) {
 			t.Errorf("%v, want %v", err, step.want)
 		}
 	}
+	if err := present.Put(ctx, manifest.BackupKey(id, 0)); err != nil {
+		t.Fatal(err)
+	}
+	if err := checkBackups(ctx, former, present, present); !errors.Is(err, moving.ErrNeeded) {
+		t.Errorf("with an emptied part: %v", err)
+	}
 }

@@ -33,7 +33,7 @@ type Purge struct {
 // Run returns how many objects it deleted and how many are left; call it again until none is left. It deletes nothing and
 // fails with ErrNeeded unless the current store is a different store, and has every object that the state references.
 func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error) {
-	stages, err := p.stages(ctx)
+	stages, sizes, err := p.stages(ctx)
 	left = len(slices.Concat(stages...))
 	if err != nil || left == 0 {
 		return 0, left, err
@@ -48,6 +48,9 @@ func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error
 		return 0, left, err
 	}
 	if err := p.check(ctx, c, stages[0]); err != nil {
+		return 0, left, err
+	}
+	if err := p.checkSizes(ctx, sizes); err != nil {
 		return 0, left, err
 	}
 	end := time.Now().Add(p.Slice)
@@ -70,24 +73,38 @@ func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error
 }
 
 // stages lists the keys in the order of deletion. Backups and manifest documents precede the objects that they
-// reference, so that a partly purged store does not look restorable.
-func (p Purge) stages(ctx context.Context) ([][]string, error) {
+// reference, so that a partly purged store does not look restorable. It also returns the sizes of the objects.
+func (p Purge) stages(ctx context.Context) ([][]string, map[string]int64, error) {
+	sizes := make(map[string]int64)
 	var backups, records, objects, last []string
 	for object, err := range p.listFormer(ctx, "") {
 		switch key := object.Key; {
 		case err != nil:
-			return nil, err
+			return nil, nil, err
 		case key == p.Last:
 			last = append(last, key)
 		case p.isBackup(key):
 			backups = append(backups, key)
 		case p.Moves(key):
-			objects = append(objects, key)
+			objects, sizes[key] = append(objects, key), object.Size
 		case manifest.IsStoreKey(key), deletion.IsProbe(key):
 			records = append(records, key)
 		}
 	}
-	return [][]string{backups, records, objects, last}, nil
+	return [][]string{backups, records, objects, last}, sizes, nil
+}
+
+// checkSizes refuses to delete the original of a truncated copy.
+func (p Purge) checkSizes(ctx context.Context, originals map[string]int64) error {
+	for copied, err := range p.Current.List(objstore.ListAll(ctx), "") {
+		if err != nil {
+			return err
+		}
+		if size := originals[copied.Key]; copied.Size < size {
+			return fmt.Errorf("%w: the current store has only %d of the %d bytes of %s: copy that object again", ErrNeeded, copied.Size, size, copied.Key)
+		}
+	}
+	return nil
 }
 
 func (p Purge) check(ctx context.Context, c Catalog, backups []string) error {

@@ -75,6 +75,7 @@ func TestPurgeRefusesAStoreThatIsNeeded(t *testing.T) {
 		"a member uses it": func(p *moving.Purge, _ *faultfs.FS) { p.Needed = func() bool { return true } },
 		"another name":     func(p *moving.Purge, disk *faultfs.FS) { p.Current = open(t, disk, "old") },
 		"lacks 1 objects":  func(p *moving.Purge, _ *faultfs.FS) { _ = p.Current.Delete(t.Context(), purged[2]) },
+		"has only 1 of":    func(p *moving.Purge, _ *faultfs.FS) { _ = p.Current.Put(t.Context(), purged[2], []byte("g")) },
 		"--with-backups":   func(p *moving.Purge, _ *faultfs.FS) { put(t, p.Former, "backups/c/r/g00001.json") },
 	} {
 		disk := faultfs.New()
