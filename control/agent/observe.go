@@ -13,6 +13,7 @@ import (
 	"ursula/control/agent/wantedfile"
 	"ursula/control/membership"
 	"ursula/control/rollout"
+	"ursula/core/base/backoff"
 	"ursula/core/objstore"
 )
 
@@ -301,11 +302,18 @@ func (a *Agent) refreshEdgeCertificate(ctx context.Context, v *View) {
 	a.edges, a.edgesRenewed = w.Edges, time.Now()
 }
 
-// probe queries the node's admin port for the state of its process.
+// probe queries the node's admin port for the state of its process. For about a second after a start, the status is
+// empty, which proves neither a quorum nor its loss. So probe waits up to five seconds for a full one.
 func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
 	s, err := rollout.Processes{}.Probe(ctx, o.self())
+	for range 50 {
+		if err != nil || len(s.Groups) > 0 || backoff.Sleep(ctx, 100*time.Millisecond) != nil {
+			break
+		}
+		s, err = rollout.Processes{}.Probe(ctx, o.self())
+	}
 	switch {
-	case err == nil && len(s.Groups) > 0: // see admin.ErrNoStatus
+	case err == nil && len(s.Groups) > 0:
 		return Serving, s
 	case errors.Is(err, rollout.ErrDown):
 		return Down, s
