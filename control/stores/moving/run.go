@@ -253,16 +253,18 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 		return nil, fmt.Errorf("%w: %w: %d bytes", errSkipped, objstore.ErrTooLarge, object.Size)
 	}
 	content := make([]byte, object.Size)
+	var damage error // of the last response
 	err := objstore.Confirm(object.Key, func() ([]byte, bool, error) {
+		damage = nil
 		// Bypass the cache: a damaged copy there would fail every later attempt, too.
 		if n, err := b.options.Former.Get(objstore.ReadOnce(ctx), object.Key, content, 0); n < len(content) || err != nil && err != io.EOF {
 			return nil, false, err
 		}
-		err := c.Verify(object.Key, content)
-		return content, err != nil, err
+		damage = c.Verify(object.Key, content)
+		return content, damage != nil, damage
 	})
 	switch {
-	case errors.Is(err, syscall.EIO): // a bad sector must not hold up the other objects
+	case damage != nil, errors.Is(err, syscall.EIO): // a bad sector must not hold up the other objects
 	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrUnavailable), ctx.Err() != nil:
 		return nil, err
 	case err == io.EOF:
