@@ -315,7 +315,7 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 			missing, err = inventory.Missing(ctx, &part.Root)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: cannot check the backup %s (--with-backups skips that): %w", moving.ErrNeeded, id.Name, err)
+			return fmt.Errorf("%w: cannot check the backup %s (copy any damaged part again; --with-backups skips the check, and may lose the backup): %w", moving.ErrNeeded, id.Name, err)
 		}
 		for _, key := range missing {
 			if _, err := former.Stat(ctx, key); err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -73,7 +74,7 @@ func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error
 }
 
 // stages lists the keys in the order of deletion. Backups and manifest documents precede the objects that they
-// reference, so that a partly purged store does not look restorable. It also returns the sizes of the objects.
+// reference, so that a partly purged store does not look restorable. It also returns the sizes of the cold objects.
 func (p Purge) stages(ctx context.Context) ([][]string, map[string]int64, error) {
 	sizes := make(map[string]int64)
 	var backups, records, objects, last []string
@@ -86,9 +87,12 @@ func (p Purge) stages(ctx context.Context) ([][]string, map[string]int64, error)
 		case p.isBackup(key):
 			backups = append(backups, key)
 		case p.Moves(key):
-			objects, sizes[key] = append(objects, key), object.Size
+			objects = append(objects, key)
 		case manifest.IsStoreKey(key), deletion.IsProbe(key):
 			records = append(records, key)
+		}
+		if _, ok := coldobject.ParseAnyKey(object.Key); ok {
+			sizes[object.Key] = object.Size
 		}
 	}
 	return [][]string{backups, records, objects, last}, sizes, nil
