@@ -281,6 +281,13 @@ func (o *operator) migrate() error {
 				purge.WithBackups = toDisks || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(o.deleted, name) })
 			}
 			_, err = o.Admin(s).Purge(ctx, purge)
+			// A leader may save its roots in the former store after other groups have left it. Those groups do not note the
+			// backup, so their parts stay behind, and the purge asks for consent.
+			if err != nil && strings.Contains(err.Error(), "a named backup (backups/before-loss-") {
+				o.Logf("operator: %v", err)
+				purge.WithBackups = true
+				_, err = o.Admin(s).Purge(ctx, purge)
+			}
 			return errors.Join(fmt.Errorf("it still has %+v", former), err)
 		})
 		if err != nil {
