@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"ursula/integration/chaos/clients"
 	"ursula/integration/linear"
@@ -18,9 +19,9 @@ type state = clients.Write
 func markers() *regexp.Regexp { return regexp.MustCompile(`\d{4}\.\d{8}\.\d{5}\|`) }
 
 // marker returns a text that proves that a journal has a state, or "". A write that was sent twice may also be in
-// an entry that was discarded.
+// an entry that was discarded. Nodes resend too: an append with producer headers, once an election has replaced the leader.
 func marker(s *state) string {
-	if s.Record != s || s.Attempts != 1 {
+	if s.Record != s || s.Attempts != 1 || s.Producer != 0 && s.Took >= time.Second {
 		return ""
 	}
 	return string(markers().Find(s.Body()))

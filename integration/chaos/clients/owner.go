@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"time"
 
 	"ursula/integration/linear"
 	"ursula/integration/wire"
@@ -112,7 +113,9 @@ func (o *Owner) crashed() {
 
 func (o *Owner) send(ctx context.Context, s *Owned, w *Write) (*Write, error) {
 	s.Last, s.Pending = w, true
+	began := time.Now()
 	reply, attempts, err := o.client.repeat(ctx, w.Op, w.request)
+	w.Took += time.Since(began)
 	w.Attempts += attempts
 	s.retried = s.retried || attempts > 1 || err != nil
 	if err != nil {

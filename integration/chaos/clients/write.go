@@ -22,8 +22,9 @@ type Write struct {
 	Record *Write
 	Count  int // of the records up to Record
 
-	Attempts int    // how often it was sent
-	Offset   string // of the end of the stream, as the answer had it
+	Attempts int           // how often it was sent
+	Took     time.Duration // all attempts
+	Offset   string        // of the end of the stream, as the answer had it
 	// From and ETag are the offset and the ETag of a page that has only this append. Both are empty if none was read.
 	From, ETag string
 
