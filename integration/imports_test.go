@@ -72,7 +72,7 @@ func rules() []rule {
 		{"ursula/core/storage/journal/shard/...", []string{"net/http/..."}, nil, "a shard is served by HTTP and does not speak it"},
 		{"ursula/core/node/...", []string{"net/http/..."}, nil, "a node is served by HTTP and does not speak it"},
 		{"ursula/core/restore", []string{"net/http/..."}, nil, "restore and recovery work on stores and data directories, without a server"},
-		{"ursula/core/cold/coldobject/...", []string{"net/...", "ursula/..."}, []string{"ursula/core/cold/coldobject/...", "ursula/core/stream/...", "ursula/core/base/lru", "ursula/core/base/bitflip"},
+		{"ursula/core/cold/coldobject/...", []string{"net/...", "ursula/..."}, []string{"ursula/core/cold/coldobject/...", "ursula/core/stream/...", "ursula/core/base/lru", "ursula/core/base/bitflip", "ursula/core/objstore"},
 			"the cold format is read by those without Raft and without a node: the edge and Lambda"},
 		{"ursula/core/cold/compaction", []string{"net/...", "ursula/..."}, []string{"ursula/core/stream"},
 			"what is compacted depends on the group's state only, so that any leader goes on"},
