@@ -89,7 +89,7 @@ func TestBackupsAreRestored(t *testing.T) {
 			t.Fatal(err)
 		}
 		if again, err := restore.CopyBackup(t.Context(), s, copies, "old"); err != nil || again.Bytes != 0 {
-			t.Errorf("the second copy took %d bytes, %v", again, err)
+			t.Errorf("the second copy took %d bytes, %v", again.Bytes, err)
 		}
 
 		for _, from := range []shared{s, copies} {
