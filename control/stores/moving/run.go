@@ -17,8 +17,13 @@ import (
 	"ursula/core/objstore"
 )
 
-// maxRoundPause limits the backoff after an incomplete round.
-const maxRoundPause = 5 * time.Minute
+// The backoff after an incomplete round is limited to quickRoundPause, so that a migration ends soon after its obstacle.
+// A slow round makes many requests, so its limit is pausePerRound times its duration, up to maxRoundPause.
+const (
+	quickRoundPause = time.Minute
+	maxRoundPause   = 5 * time.Minute
+	pausePerRound   = 10
+)
 
 // Catalog describes the objects that the replicated state references. Its methods must not wait for disk or network.
 type Catalog interface {
@@ -36,6 +41,7 @@ func (b *Store) Run(ctx context.Context, c Catalog) bool {
 	_ = backoff.Sleep(ctx, b.options.StartDelay)
 	pause := backoff.Backoff{Schedule: backoff.Schedule{Longest: maxRoundPause}}
 	for ctx.Err() == nil {
+		began := time.Now()
 		left, err := b.round(ctx, c)
 		if errors.Is(err, deletion.ErrSameStore) {
 			b.same.Store(true)
@@ -50,7 +56,7 @@ func (b *Store) Run(ctx context.Context, c Catalog) bool {
 		if err != nil && ctx.Err() == nil && pause.Failures == 0 {
 			b.options.Logger.Warn("cannot move cold objects to the new store; they are read where they are, trying again with pauses", "error", err)
 		}
-		_ = backoff.Sleep(ctx, pause.Next())
+		_ = backoff.Sleep(ctx, min(pause.Next(), max(quickRoundPause, pausePerRound*time.Since(began))))
 	}
 	return false
 }

@@ -510,3 +510,16 @@ func TestObjectsLeaveAFullStore(t *testing.T) {
 		})
 	}
 }
+
+func TestAMoveEndsSoonAfterTheLastMemberHasLeftTheStore(t *testing.T) {
+	for wait := 10 * time.Minute; wait < 20*time.Minute; wait += time.Minute {
+		synctest.Test(t, func(t *testing.T) {
+			o, left := options(t, faultfs.New()), time.Now().Add(wait)
+			put(t, o.Former, objects...)
+			o.Needed = func() bool { return time.Now().Before(left) }
+			if over := moving.New(o).Run(t.Context(), state{}); !over || time.Since(left) > time.Minute {
+				t.Errorf("over: %v, after %v", over, time.Since(left))
+			}
+		})
+	}
+}
