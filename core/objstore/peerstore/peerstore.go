@@ -20,9 +20,7 @@ import (
 	"io"
 	"iter"
 	"log/slog"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ursula/core/base/ask"
@@ -156,26 +154,21 @@ type Remote interface {
 	Delete(ctx context.Context, peer, key string) error
 }
 
-// sources chooses the order in which peers are asked for an object.
-type sources struct {
-	peers func(key string) []string
-	last  atomic.Pointer[string] // the peer that served last, which is asked first
-}
-
 // fromPeers calls read with the peers in turn (see ask.Fill) until one has the object, and
 // returns that outcome, io.EOF included. It returns objstore.ErrNotFound only if
 // every peer said so: one that does not answer may have the object.
 func fromPeers[T any](ctx context.Context, s *sources, patience time.Duration, key string, dst []byte,
 	read func(ctx context.Context, peer string, dst []byte) (T, error),
 ) (none T, err error) {
-	peers := s.order(key)
+	last, began := s.last.Load(), time.Now()
+	peers := s.order(key, last)
 	answers, outcomes := make([]T, len(peers)), make([]error, len(peers))
 	winner := ask.Fill(ctx, patience, len(peers), dst, func(ctx context.Context, i int, dst []byte) bool {
 		answers[i], outcomes[i] = read(ctx, peers[i], dst)
 		return answered(outcomes[i])
 	})
 	if winner != ask.Nobody {
-		s.last.Store(new(peers[winner]))
+		s.served(last, peers[winner], time.Since(began) > patience/slowShare)
 		return answers[winner], outcomes[winner]
 	}
 	if ctx.Err() != nil {
@@ -191,18 +184,4 @@ func fromPeers[T any](ctx context.Context, s *sources, patience time.Duration, k
 		return none, fmt.Errorf("get %s: %w", key, objstore.ErrNotFound)
 	}
 	return none, fmt.Errorf("get %s: %w", key, objstore.Unavailable(errors.Join(failures...)))
-}
-
-// order returns the peers for a key, with the one that served last moved to the front.
-func (s *sources) order(key string) []string {
-	peers, last := s.peers(key), s.last.Load()
-	if last == nil {
-		return peers
-	}
-	ordered := slices.Clone(peers)
-	if i := slices.Index(ordered, *last); i > 0 {
-		copy(ordered[1:], ordered[:i])
-		ordered[0] = *last
-	}
-	return ordered
 }
