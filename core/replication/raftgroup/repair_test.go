@@ -121,13 +121,7 @@ func TestAFailedRepairIsReportedIfTheOtherVoterWasRemovedMeanwhile(t *testing.T)
 		c := newCluster(t, "a")
 		defer time.Sleep(time.Minute)
 		defer c.close()
-		var fatal atomic.Bool
-		c.nodes["a"].options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
-		a, beginRepair := prepareRepair(t, c, raftgroup.Repair{
-			Peer: func(context.Context, string, uint64) (io.ReadCloser, error) { return nil, failSlowly() },
-		})
-		c.admit("b")
-		beginRepair()
+		a, fatal := beginFailingRepair(t, c)
 		if err := a.Remove(t.Context(), "b"); err != nil {
 			t.Fatal(err)
 		}
@@ -145,13 +139,7 @@ func TestAFailedRepairIsReportedIfTheOtherVoterIsRemovedLater(t *testing.T) {
 		c := newCluster(t, "a")
 		defer time.Sleep(time.Minute)
 		defer c.close()
-		var fatal atomic.Bool
-		c.nodes["a"].options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
-		a, beginRepair := prepareRepair(t, c, raftgroup.Repair{
-			Peer: func(context.Context, string, uint64) (io.ReadCloser, error) { return nil, failSlowly() },
-		})
-		c.admit("b")
-		beginRepair()
+		a, fatal := beginFailingRepair(t, c)
 		time.Sleep(time.Minute)
 		if !a.Heal() || fatal.Load() {
 			t.Fatalf("the node does not wait for the other voter: %+v", a.View())
@@ -163,6 +151,18 @@ func TestAFailedRepairIsReportedIfTheOtherVoterIsRemovedLater(t *testing.T) {
 			t.Fatalf("the node still waits; removal: %v; %+v", err, a.View())
 		}
 	})
+}
+
+// beginFailingRepair adds the voter b, and returns while a tries in vain to copy its state. The flag is set if a gives up.
+func beginFailingRepair(t *testing.T, c *cluster) (*raftgroup.Engine, *atomic.Bool) {
+	var fatal atomic.Bool
+	c.nodes["a"].options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
+	a, beginRepair := prepareRepair(t, c, raftgroup.Repair{
+		Peer: func(context.Context, string, uint64) (io.ReadCloser, error) { return nil, failSlowly() },
+	})
+	c.admit("b")
+	beginRepair()
+	return a, &fatal
 }
 
 // prepareRepair gives the only member, a, an index and the sources to repair it. begin appends "1", which finds the
