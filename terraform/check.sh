@@ -4,6 +4,11 @@
 # The exit status is 1 if a line fails, and 2 if the check cannot start. It must run with macOS's bash 3.2.
 set +x # a trace would show the token
 set -fuo pipefail
+# These outrank the AWS CLI's own settings. Each script has them, so that it can be copied alone.
+export AWS_PAGER='' AWS_CLI_AUTO_PROMPT=off AWS_DEFAULT_OUTPUT=text AWS_CLI_ERROR_FORMAT=legacy
+export AWS_CLI_OUTPUT_ENCODING=UTF-8 AWS_CLI_FILE_ENCODING=UTF-8
+token=${URSULA_TOKEN:-}
+for variable in GREP_OPTIONS ${!TF_CLI_ARGS*} ${!URSULA_*}; do unset "$variable"; done
 
 readonly runbooks=docs/operate/aws-runbooks.md
 # What a probe returns, besides 0.
@@ -23,6 +28,14 @@ setting() { sed -n "s/^$1=//p" <<<"$settings"; }
 timestamp() {
     local at=$(($(date +%s) + $1))
     date -u -d "@$at" +%FT%TZ 2>/dev/null || date -u -r "$at" +%FT%TZ
+}
+
+# find_ursula prints the first program that has the command check: that of make build, the PATH, or make install.
+find_ursula() {
+    local program
+    for program in "$(dirname "$0")/../bin/ursula" ursula ~/.local/bin/ursula; do
+        "$program" check --help >/dev/null 2>&1 && echo "$program" && return
+    done
 }
 
 random_hex() { od -An -N"$1" -tx1 /dev/urandom | tr -d ' \n'; }
@@ -59,7 +72,7 @@ check() {
 
 # call_aws SERVICE COMMAND ARGUMENT... sets reply to the command's output.
 call_aws() {
-    reply=$(AWS_PAGER='' AWS_CLI_AUTO_PROMPT=off AWS_MAX_ATTEMPTS=3 aws "$@" --region "$region" --output text \
+    reply=$(AWS_MAX_ATTEMPTS=3 aws "$@" --region "$region" --output text \
         --cli-connect-timeout 10 --cli-read-timeout 20 2>"$work/error" </dev/null) && return
     finding="aws $1 $2: $(grep . "$work/error")"
     if grep -qE 'Could not connect|timeout on endpoint|Throttl' "$work/error"; then
@@ -108,7 +121,7 @@ probe_endpoint() {
     if [[ -z $token ]]; then
         remedy=$token_remedy
         call_aws secretsmanager get-secret-value --secret-id "$name/tokens" --query SecretString || return $failed
-        token=$(printf '%s\n' "$reply" | sed -n 's/^# \(ursula_[A-Za-z0-9_-]*\)[[:space:]]*$/\1/p' | head -n 1)
+        token=$(printf '%s\n' "$reply" | sed -n 's/^# \(ursula_[[:alnum:]_-]*\)[[:space:]]*$/\1/p' | head -n 1)
         finding="the secret $name/tokens no longer shows its first token"
         [[ -n $token ]] || return $failed
     fi
@@ -193,7 +206,8 @@ probe_nodes() {
 
 probe_streams() {
     needs_endpoint || return
-    if ! URSULA_TOKEN=$token ursula check "$endpoint" >"$work/streams" 2>&1; then
+    # Another home hides the user's saved contexts.
+    if ! HOME=$work XDG_CONFIG_HOME=$work URSULA_TOKEN=$token "$ursula" check "$endpoint" >"$work/streams" 2>&1; then
         finding="ursula check $endpoint fails"
         remedy=$(grep -v '^ok ' "$work/streams")
         return $failed
@@ -333,15 +347,15 @@ fi
 [[ $# -le 1 && ${1:-} != -* ]] || usage
 folder=${1:-.}
 
-for tool in terraform aws curl ursula; do
+for tool in terraform aws curl; do
     command -v "$tool" >/dev/null || die "$tool is not on the PATH: docs/operate/aws.md#tools-and-permissions"
 done
+ursula=$(find_ursula) || die "There is no ursula of release 0.7 or later in the checkout or on the PATH: run make build."
 settings=$(terraform -chdir="$folder" output -raw check_settings)
 name=$(setting name) region=$(setting region) endpoint=$(setting endpoint) nodes=$(setting nodes)
 [[ -n $name && -n $region && -n $endpoint && -n $nodes ]] ||
     die "The folder $folder lacks the examples' output check_settings. Name the deployment's folder, and complete terraform apply there."
 
-token=${URSULA_TOKEN:-}
 scratch=/v1/stream/ursula-check-$(random_hex 12)
 expiry=$(timestamp $((wait + 3600)))
 trace=$(printf %08x "$(date +%s)")$(random_hex 12) # X-Ray's ids begin with the time

@@ -2,6 +2,9 @@
 # delete-data.sh NAME: permanently deletes the S3 bucket and the secrets of the cluster NAME, after
 # terraform destroy has removed its machines. Run it in the folder of the Terraform configuration.
 set -euo pipefail
+# These outrank the AWS CLI's own settings. Each script has them, so that it can be copied alone.
+export AWS_PAGER='' AWS_CLI_AUTO_PROMPT=off AWS_DEFAULT_OUTPUT=text AWS_CLI_ERROR_FORMAT=legacy
+export AWS_CLI_OUTPUT_ENCODING=UTF-8 AWS_CLI_FILE_ENCODING=UTF-8
 (($# == 1)) || { echo "usage: delete-data.sh NAME, such as: delete-data.sh ursula" >&2; exit 2; }
 name=$1
 
@@ -9,6 +12,12 @@ fail() {
     echo "delete-data.sh: $*. Nothing was deleted." >&2
     exit 1
 }
+
+# Without a -state that the user has set there, this would be the data of another deployment.
+for variable in ${!TF_CLI_ARGS*}; do
+    [[ ${!variable} != *-state[=\ ]* ]] || fail "$variable selects a state file, and this script takes only the folder's own state"
+done
+for variable in GREP_OPTIONS ${!TF_CLI_ARGS*}; do unset "$variable"; done
 
 state=$(terraform state show -no-color module.storage.aws_s3_bucket.this) || fail "the state here has no module.storage"
 attribute() { sed -n "s/^    $1  *= \"\(.*\)\"$/\1/p" <<<"$state"; }

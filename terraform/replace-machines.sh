@@ -3,6 +3,9 @@
 # or instance type. It ends one machine at a time, and only if every group keeps its quorum without it.
 # It can be run again at any time. On a terminal it asks first, unless --yes is given.
 set -euo pipefail
+# These outrank the AWS CLI's own settings. Each script has them, so that it can be copied alone.
+export AWS_PAGER='' AWS_CLI_AUTO_PROMPT=off AWS_DEFAULT_OUTPUT=text AWS_CLI_ERROR_FORMAT=legacy
+export AWS_CLI_OUTPUT_ENCODING=UTF-8 AWS_CLI_FILE_ENCODING=UTF-8
 [[ -z ${AWS_REGION:-} ]] || export AWS_DEFAULT_REGION=$AWS_REGION # version 1 of the AWS CLI ignores AWS_REGION
 ask=true
 if [[ ${1:-} == --yes ]]; then
@@ -13,7 +16,7 @@ fi
 name=$1
 nodes=("${@:2}")
 for node in "${nodes[@]}"; do
-    [[ $node =~ ^[A-Za-z0-9._-]+$ ]] || { echo "'$node' is not the name of a node" >&2; exit 2; }
+    [[ $node =~ ^[[:alnum:]._-]+$ ]] || { echo "'$node' is not the name of a node" >&2; exit 2; }
 done
 
 machine() {

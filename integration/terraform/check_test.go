@@ -100,6 +100,7 @@ func checked(t *testing.T, changes checkedReplies, args ...string) (string, int)
 	write(t, filepath.Join(m.root, "calls"), "")
 	for program, key := range map[string]string{"aws": "$2", "terraform": "$2", "ursula": "$1"} {
 		m.program(program, record+`file=$ROOT/`+key+`
+[[ $2 != --help ]] || exit 0
 [[ $2 != cp ]] || file=$ROOT/${3##*/}
 reply=$(<"$file")
 if [[ -e $file.first ]]; then reply=$(<"$file.first"); rm "$file.first"; fi
