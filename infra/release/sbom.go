@@ -52,12 +52,13 @@ func licenses(p *program) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	goRoot, err := askGo("env", "GOROOT")
+	// Package managers move Go's licence out of GOROOT. The Go project's modules have the same text.
+	goLicense, err := askGo("list", "-m", "-f", "{{.Dir}}", "golang.org/x/sys")
 	if err != nil {
 		return nil, err
 	}
 	var out bytes.Buffer
-	for i, dir := range append(dirs, goRoot...) {
+	for i, dir := range append(dirs, goLicense...) {
 		if err := appendLicenses(&out, append(modules, "Go")[i], dir); err != nil {
 			return nil, err
 		}
