@@ -2,7 +2,7 @@
 # Runs shellcheck and tflint, which must be on the PATH, and ruff and mypy, which must be on the
 # PYTHONPATH, on the files that were added after the release 0.2. Older files are not held to these checks.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 # A file that has moved since the release is still old.
 old=$(git ls-tree -r --name-only 070537e && git diff -l0 --name-only --diff-filter=R 070537e -- '*.sh' '*.tf' '*.py')

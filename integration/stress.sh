@@ -6,7 +6,7 @@
 # Each test runs STRESS_COUNT times in processes of its own, or until it fails or has used its share of STRESS_SECONDS.
 # A run that has begun may finish, within ten minutes.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/.."
 : "${STRESS_COUNT:?run make stress}" "${STRESS_SECONDS:?run make stress}"
 
 last_release() { grep -oE '[0-9a-f]{40}' integration/harness/binary.go | tail -n 1; }
@@ -40,7 +40,7 @@ repeat() {
     if [[ $1 == integration/sim ]]; then flags=(-sim.seeds 1 -sim.reduce 0); fi
     SECONDS=0
     while ((runs++ == 0 || (runs <= STRESS_COUNT && SECONDS < share))); do
-        if ! (cd "$1" && "$work/${1//\//_}.test" -test.v -test.timeout 10m -test.run "^$2\$" "${flags[@]}") >"$log" 2>&1; then
+        if ! (cd "./$1" && "$work/${1//\//_}.test" -test.v -test.timeout 10m -test.run "^$2\$" "${flags[@]}") >"$log" 2>&1; then
             printf 'FAIL %s %s in run %d: %s\n' "$1" "$2" "$runs" "$log"
             return 1
         fi

@@ -5,7 +5,7 @@
 # many commits one time, and clocks can be wrong. Unlike a count of commits, it is about right without the history.
 # The "t" sorts after "dev", and after the "gCOMMIT" of earlier builds. Tags play no part.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # shellcheck disable=SC2016 # git archive fills this in: see .gitattributes
 archived='$Format:%ct %H$'

@@ -5,7 +5,7 @@ set -euo pipefail
 if [[ ${OLD:-} ]]; then OLD=$(realpath "$OLD"); fi
 if [[ ${TRACE:-} ]]; then TRACE=$(realpath "$TRACE"); fi
 if [[ ${BENCH_BINARY:-} ]]; then BENCH_BINARY=$(realpath "$BENCH_BINARY"); fi
-cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source integration/bench/parts.sh
 
 # add appends parts, or sets of them, to $parts.

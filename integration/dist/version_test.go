@@ -28,7 +28,7 @@ func commit(t *testing.T, dir string, at int) (hash string) {
 
 func versionOf(t *testing.T, tree string) string {
 	t.Helper()
-	return shell(t, tree, "infra/release/version.sh")
+	return shell(t, tree, "CDPATH=. infra/release/version.sh") // with which cd prints the folder
 }
 
 // versionedTree returns a directory with only the files that make a version, of the release 0.7.0.
