@@ -16,9 +16,9 @@ export type Permission = ({ name: string; prefix?: never } | { prefix: string; n
 
 const operations = ["read", "append", "create", "delete"];
 
-/** Refuses values that would lift a restriction, such as that of an unset variable. Only an omitted key has a default. */
-function checkRestrictions(permission: Permission): void {
-  for (const key of ["name", "bucket", "may", "seconds"] as const) {
+/** Refuses values that would select other streams, such as that of an unset variable. Here only an omitted key has a default. */
+function checkStreams(permission: Permission): void {
+  for (const key of ["name", "bucket"] as const) {
     if (key in permission && !permission[key]) throw new CredentialError(`${key} is empty: give it a value, or omit the key`);
   }
   if (permission.bucket === builtIn) throw new CredentialError(`the bucket name ${builtIn} is reserved: omit the key for the built-in bucket`);
@@ -32,7 +32,7 @@ export async function signToken(secret: string, permission: Permission): Promise
   if (!name === !prefix) throw new CredentialError("a permission has a name or a prefix");
   if (!Number.isFinite(seconds) || seconds <= 0) throw new CredentialError("seconds is a positive number");
   if (!Array.isArray(may) || may.length === 0 || !may.every((word: string) => operations.includes(word))) throw new CredentialError(`may is a list of ${operations.join(", ")}`);
-  checkRestrictions(permission);
+  checkStreams(permission);
   const place = bucket === builtIn ? { stream: name } : { bucket, path: name };
   const claims = { ...place, prefix, may, sub: subject, exp: Math.floor(Date.now() / 1000 + seconds) };
   const signed = [{ alg: "HS256", typ: "JWT" }, claims].map((part) => toBase64Url(encodeText(JSON.stringify(part)))).join(".");
