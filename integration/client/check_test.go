@@ -28,8 +28,8 @@ func passCheck(t *testing.T, env []string, args ...string) {
 
 func TestCheckOfReleases(t *testing.T) {
 	harness.Parallel(t)
-	for _, commit := range []string{harness.FifthRelease, harness.SixthRelease} {
-		passCheck(t, nil, harness.Start(t, harness.Config{Binary: harness.Release(t, commit)}).URL())
+	for _, release := range harness.ReleasesFrom(5) {
+		passCheck(t, nil, harness.Start(t, harness.Config{Binary: harness.Release(t, release.Commit)}).URL())
 	}
 }
 

@@ -90,10 +90,16 @@ func awaitConditional(t *testing.T, node *Node, want int) {
 	})
 }
 
-// TestAClusterReturnsToTheSixthRelease upgrades all members and rolls them back, which works because the formats are the same.
-func TestAClusterReturnsToTheSixthRelease(t *testing.T) {
+// TestAClusterReturnsToARelease upgrades all members and rolls them back, which works while the formats are the same.
+func TestAClusterReturnsToARelease(t *testing.T) {
+	t.Parallel()
+	for _, release := range harness.ReleasesFrom(6) {
+		t.Run(release.Name, func(t *testing.T) { upgradeAndReturn(t, harness.Release(t, release.Commit)) })
+	}
+}
+
+func upgradeAndReturn(t *testing.T, release string) {
 	harness.Parallel(t)
-	release := harness.Release(t, harness.SixthRelease)
 	c := Start(t, Config{Args: smallFlags(), Binary: release})
 	writers := scribes(t, c, 4, 100)
 	for _, program := range []string{os.Getenv(harness.BinaryVar), release} {

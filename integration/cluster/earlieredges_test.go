@@ -16,10 +16,10 @@ import (
 // for edges. Their reader of the manifest is also that of the Lambda function.
 func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 	harness.Parallel(t)
-	releases := []struct{ bucket, program string }{
-		{"/this", ""}, {"/v0-6", harness.Release(t, harness.SixthRelease)},
-		{"/v0-5", harness.Release(t, harness.FifthRelease)}, {"/v0-4", harness.Release(t, harness.FourthRelease)},
-		{"/v0-3", harness.Release(t, harness.ThirdRelease)}, {"/v0-2", harness.Release(t, harness.SecondRelease)},
+	type build struct{ bucket, program string }
+	releases := []build{{"/this", ""}}
+	for _, r := range harness.ReleasesFrom(1) {
+		releases = append(releases, build{"/v" + strings.ReplaceAll(r.Name, ".", "-"), harness.Release(t, r.Commit)})
 	}
 	c := Start(t, Config{
 		Edges: len(releases), S3: s3server.Start(t),

@@ -68,8 +68,8 @@ func TestNodesOfTwoBuildsAnswerForEachOther(t *testing.T) {
 	requireEqualReplicas(t, c)
 }
 
-// TestNodesOfAnEarlierBuildDivideTheGroups upgrades five nodes under load, one after the other. Each has every group until all
-// are upgraded, and some of them afterwards.
+// TestNodesOfAnEarlierBuildDivideTheGroups upgrades five nodes under load, one after the other. Afterwards each
+// must have only its share of the groups.
 func TestNodesOfAnEarlierBuildDivideTheGroups(t *testing.T) {
 	harness.ParallelBusy(t)
 	args := append(smallFlags(), "--flush-at", "0.01", "--evict-at", "0.02")

@@ -107,7 +107,9 @@ func leftOut() []string {
 		// These have a fake server, or none.
 		"TestSDK/node/gather", "TestSDK/node/slow", "TestSDK/node/types", "TestSDK/types", "TestTheRepairIsTheManuals",
 		// These start earlier servers.
-		"TestSDKWithReleases", "TestSDKSubscriptions/worker_with_0.4",
+		"TestCheckOfReleases", "TestSDKWithReleases", "TestSDKSubscriptions/worker_with_0.4",
+		// This skips itself, because a release's tests run at their usual size.
+		"TestChatReplayCPU",
 		// The console comes from the server.
 		"TestConsole",
 	}

@@ -54,7 +54,7 @@ func TestTheFirstReleaseIsMigrated(t *testing.T) {
 // A release has migrated the directory, and written a node.json and snapshots of its own.
 func TestAMigrationByAReleaseOpens(t *testing.T) {
 	t.Parallel()
-	for _, release := range harness.Releases()[2:] { // 0.2 has no migration
+	for _, release := range harness.ReleasesFrom(2) { // 0.2 has no migration
 		t.Run(release.Name, func(t *testing.T) {
 			harness.Parallel(t)
 			config, want := unpackFirst(t)

@@ -100,10 +100,12 @@ const (
 	FourthRelease = "eebbbd830b251fd33d62a77f3d8b1f9c4cae8936"
 	// FifthRelease is 0.5, the last without the worker extension and compression between servers.
 	FifthRelease = "c029595b0aeaa01501991765c1da61cc425d33fb"
-	// SixthRelease is 0.6.
+	// SixthRelease is 0.6, the last whose SDK calls itself 0.1.0, and whose Terraform modules do not label their secrets.
 	SixthRelease = "bf41286a296c77fd30331a42e426437cbf59da3e"
+	// SeventhRelease is 0.7.
+	SeventhRelease = "73745766438f0570eb9a4dfbf4764854f66b0f29"
 	// LastRelease moves with each release. A test that needs a release without some feature names that release instead.
-	LastRelease = SixthRelease
+	LastRelease = SeventhRelease
 )
 
 // Released describes a release.
@@ -116,12 +118,27 @@ type Released struct {
 func Releases() []Released {
 	return []Released{
 		{"0.1", FirstRelease, 0}, {"0.2", SecondRelease, 1}, {"0.3", ThirdRelease, 2}, {"0.4", FourthRelease, 4}, {"0.5", FifthRelease, 5},
-		{"0.6", SixthRelease, 6},
+		{"0.6", SixthRelease, 6}, {"0.7", SeventhRelease, 6},
 	}
 }
 
-// RollingReleases returns the releases whose members can be in a cluster with this build's: all but the first.
-func RollingReleases() []Released { return Releases()[1:] }
+// DistinctReleases returns the last release of each feature version, oldest first.
+func DistinctReleases() []Released {
+	var distinct []Released
+	all := Releases()
+	for i, r := range all {
+		if i == len(all)-1 || r.FeatureVersion != all[i+1].FeatureVersion {
+			distinct = append(distinct, r)
+		}
+	}
+	return distinct
+}
+
+// ReleasesFrom returns the releases to test that have at least a feature version, oldest first. Each costs a build, so
+// only a long run has more than one of a feature version.
+func ReleasesFrom(featureVersion uint64) []Released {
+	return slices.DeleteFunc(Scale(DistinctReleases(), Releases()), func(r Released) bool { return r.FeatureVersion < featureVersion })
+}
 
 // releasesDir caches the programs of releases, relative to the root of the module.
 const releasesDir = "bin/releases"

@@ -184,7 +184,7 @@ for (const [crdt, kind] of Object.entries(kinds)) {
     });
   }
 
-  // With the last release this is the real refusal.
+  // With release 0.3 this is the real refusal.
   test(`${crdt}: a server without presence gets none, and the document works`, async (t) => {
     const stream = bucket.stream(fresh());
     const old = (_, init) => (hasChannel(init) && !thirdRelease ? problem(400, "invalid-stream-list") : undefined);
