@@ -232,8 +232,9 @@ func printable(text string) string {
 	}, text)
 }
 
-// MayRestart is Healthy, except that members that are locked out of their object store do not stand
-// in the way: a restart is how they get working credentials. Nor need the member itself have caught up.
+// MayRestart is Healthy, except for what the restart may cure without costing a quorum. Other members may be locked out
+// of their object store, or under disk pressure while they still store entries. The member itself may also be full or
+// behind, because its groups do not depend on it.
 //
 // An absent node stands in the way only if the restart would cost a group its quorum. A cluster that is meant to have
 // fewer than three nodes cannot avoid that, and may restart.
@@ -246,19 +247,21 @@ func MayRestart(id string) Goal {
 			}
 		}
 		s = ignoreLag(s, id)
+		s = ignoreUnfit(s, func(m placement.MemberStatus) bool { return m.Health.Warns() || m.ID == id && m.Health.Full() })
 		shared := shareStore(s)
 		return Healthy(ignoreLockout(s, func(m placement.MemberStatus) bool { return m.ID == id || shared }))
 	}
 }
 
 // Restarted is like MayRestart, but the member itself must have reached its object store. So a
-// rollout of wrong credentials stops at the first node. It must also have caught up, unless it is
+// rollout of wrong credentials stops at the first node. It must not be full, and must have caught up unless it is
 // slow and may never do so. MayRestart then holds back the next member.
 func Restarted(id string) Goal {
 	return func(s Status) (bool, string) {
 		if m, _ := s.Member(id); m.Health.Slow != "" {
 			s = ignoreLag(s, id)
 		}
+		s = ignoreUnfit(s, func(m placement.MemberStatus) bool { return m.Health.Warns() })
 		shared := shareStore(s)
 		return Healthy(ignoreLockout(s, func(m placement.MemberStatus) bool { return m.ID != id && shared }))
 	}
@@ -278,6 +281,17 @@ func ignoreLockout(s Status, chosen func(placement.MemberStatus) bool) Status {
 	for i, m := range s.Members {
 		if m.LockedOut() && chosen(m) {
 			s.Members[i].Cold.Unseen = 0
+		}
+	}
+	return s
+}
+
+// ignoreUnfit returns a status in which the chosen members are fit.
+func ignoreUnfit(s Status, chosen func(placement.MemberStatus) bool) Status {
+	s.Members = slices.Clone(s.Members)
+	for i, m := range s.Members {
+		if chosen(m) {
+			s.Members[i].Health.Unfit = ""
 		}
 	}
 	return s

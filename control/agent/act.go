@@ -49,10 +49,10 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	return nil
 }
 
-// releaseWorks reports whether the node runs the desired binary and settings among healthy members.
+// releaseWorks reports whether the node runs the desired binary and settings, and a rollout could go on.
 func (v View) releaseWorks() bool {
-	healthy, _ := admin.Healthy(v.Status)
-	return healthy && v.Process == Serving && !v.Rolling && v.Installed == v.release() && v.Running == v.Installed
+	restarted, _ := admin.Restarted(v.Node)(v.Status)
+	return restarted && v.Process == Serving && !v.Rolling && v.Installed == v.release() && v.Running == v.Installed
 }
 
 // identify creates identity.json in the object store. That object names this node's data directory as the one that

@@ -159,7 +159,7 @@ func (v View) blocker(s *Step) string {
 
 // needed reports whether a member works, and the quorum of the others would depend on a single disk without it.
 func (v View) needed(id string) bool {
-	broken := func(m placement.MemberStatus) bool { return !m.Reachable || m.Health.Unfit != "" }
+	broken := func(m placement.MemberStatus) bool { return !m.Reachable || !m.Health.Dependable() }
 	working := slices.DeleteFunc(slices.Clone(v.Status.Members), broken)
 	m, _ := v.Status.Member(id)
 	return !broken(m) && m.Votes > 0 && len(working) <= placement.TolerantVoters

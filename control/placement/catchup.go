@@ -63,7 +63,9 @@ func behind(followerIndex, leaderIndex uint64) uint64 {
 func (v View) Compare(reports map[string]Report) View {
 	v.Members = slices.Clone(v.Members)
 	for i, m := range v.Members {
-		v.Members[i].Health.Unfit = cmp.Or(m.Health.Unfit, reports[m.ID].Health.Unfit)
+		if m.Health.Dependable() {
+			v.Members[i].Health.Unfit = cmp.Or(reports[m.ID].Health.Unfit, m.Health.Unfit)
+		}
 	}
 	logs := logsByGroup(reports)
 	v.Groups = slices.Clone(v.Groups)

@@ -92,3 +92,27 @@ func TestAGroupDoesNotDependOnAnUnfitVoter(t *testing.T) {
 		t.Error("node 2 waits for a majority that cannot form")
 	}
 }
+
+// The texts are those that members send since release 0.6. All logs are level, and an earlier poll showed a warning.
+func TestOnlyAVoterThatRefusesEntriesBlocksARollout(t *testing.T) {
+	const warning = "disk pressure: the disk has 300 MiB free; it leads again at 768 MiB"
+	for unfit, blocks := range map[string]bool{
+		warning: false,
+		"disk pressure: the disk has room, but the log of group 0 cannot be shortened: denied": false,
+		"disk pressure: the log of group 0 cannot be shortened: denied":                        true,
+		"disk pressure: no room to write to: no space left on device":                          true,
+		"it is stopping": true,
+	} {
+		logs, health := []placement.Log{{Last: 100, Applied: 100}}, placement.Health{Unfit: warning}
+		reports := map[string]placement.Report{
+			"1": {Logs: logs, Health: health, Led: []placement.Led{{Term: 2, Voters: []string{"1", "2", "3"}}}},
+			"2": {Logs: logs, Health: health},
+			"3": {Logs: logs, Health: health},
+		}
+		v := placement.Assemble(threeMembers(t), placement.Slots{}, nil, reports)
+		reports["1"] = placement.Report{Logs: logs, Health: placement.Health{Unfit: unfit}}
+		if why := v.Compare(reports).RolloutBlocked("3"); (why != "") != blocks {
+			t.Errorf("%s: the rollout is blocked by %q", unfit, why)
+		}
+	}
+}

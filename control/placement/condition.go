@@ -80,6 +80,9 @@ const (
 	storeFailing
 	// doubtful is added for unreliable members if the current leader must step down, because a successful transfer then matters most.
 	doubtful
+	// nearlyFull members may soon refuse entries. They lead only if the others are no better, as when equal disks fill
+	// together. A leader that is drained or stops then still has a successor.
+	nearlyFull
 	// barred members must not lead at all (see Member.mustNotLead).
 	barred
 )
@@ -96,6 +99,9 @@ func (m Member) handicap() (h handicap) {
 	}
 	if Avoided(m.Cold, m.Health) && m.Health.Store == StoreFailing {
 		h |= storeFailing
+	}
+	if m.Health.Warns() {
+		h |= nearlyFull
 	}
 	if m.mustNotLead() {
 		h |= barred

@@ -1,12 +1,15 @@
 package placement
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Health is everything that can be wrong with a server. The watchdog, the monitor of the object store and the reconciler
 // each fill in their part. What a member of an earlier release does not report is zero.
 type Health struct {
-	// Unfit says why the member must not lead: it is suspended, under disk pressure or stopping. The text is only for
-	// display. Reports and statuses encode it beside the rest, where release 0.2 reads it.
+	// Unfit says why the member must not lead: it is suspended, under disk pressure or stopping. Only Warns and Full
+	// interpret the text. Reports and statuses encode it beside the rest, where release 0.2 reads it.
 	Unfit string `json:"-"`
 	// CutOff means that the member reaches fewer leaders than the others do. Only the member itself knows that.
 	CutOff    bool `json:"-"`
@@ -31,6 +34,23 @@ type Health struct {
 	// UnusableFiles names the files and secrets that could prevent a restart. The text is only for display.
 	UnusableFiles string `json:"unusable_files,omitempty"`
 }
+
+// These begin Health.Unfit since release 0.6. A new field could not replace them, because members of earlier releases
+// would neither set it, nor pass it on in a status.
+const (
+	underPressure = "disk pressure: "
+	roomLeft      = underPressure + "the disk has "
+)
+
+// Warns reports whether the member is under disk pressure, but still stores entries.
+func (h Health) Warns() bool { return strings.HasPrefix(h.Unfit, roomLeft) }
+
+// Full reports whether the member refuses entries because of disk pressure.
+func (h Health) Full() bool { return strings.HasPrefix(h.Unfit, underPressure) && !h.Warns() }
+
+// Dependable reports whether groups can expect the member to store their next entries: it is not full, suspended or
+// stopping.
+func (h Health) Dependable() bool { return h.Unfit == "" || h.Warns() }
 
 // StoreState says whether a server's object store works. It is empty if the server does not report that.
 type StoreState string

@@ -25,7 +25,7 @@ func (p *movePlanner) evacuate() {
 			if worst&storeFailing != 0 && m.Health.Store != StoreVerified && (m.Health.Store != "" || !trustSilent) {
 				h |= storeFailing
 			}
-			if worst&barred != 0 && h&unreliable != 0 {
+			if worst >= nearlyFull && h&unreliable != 0 {
 				h |= doubtful
 			}
 			if p.canLead(g, m) && (h < best || h == best && to != "" && p.leads[m.ID] < p.leads[to]) {
@@ -56,7 +56,7 @@ func reason(m Member, h handicap) string {
 
 // canLead reports whether the member can take over the group's leadership now and keep it.
 func (p *movePlanner) canLead(g Group, m Member) bool {
-	return m.ID != g.Leader && m.mayLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID)
+	return m.ID != g.Leader && m.ableToLead() && g.votes(m.ID) && p.wants(g, m) && g.caughtUp(m.ID)
 }
 
 // transfer plans a leadership transfer. If the leader has reached its limit of concurrent transfers, the transfer is

@@ -86,6 +86,8 @@ func (s *moveStage) setMembers(args []string) {
 				m.Reachable = false
 			case "unfit":
 				m.Health.Unfit = "disk is full"
+			case "low":
+				m.Health.Unfit = "disk pressure: the disk has 9 MiB free"
 			case "slow":
 				m.Health.Slow = "its disk takes 300ms to sync"
 			case "probation":

@@ -95,9 +95,9 @@ func (v View) RolloutBlocked(from string) string {
 	return ""
 }
 
-// dependable reports whether a voter has caught up, and is neither stopping nor under disk pressure.
+// dependable reports whether a voter has caught up, and will go on storing entries.
 func (v View) dependable(g Group, id string) bool {
-	return g.caughtUp(id) && v.member(id).Health.Unfit == ""
+	return g.caughtUp(id) && v.member(id).Health.Dependable()
 }
 
 // needs reports whether the group depends on the given voter. It does if the other dependable voters are too few to form
@@ -107,11 +107,11 @@ func (v View) needs(g Group, id string) bool {
 }
 
 // ShouldLinger reports whether a member that is stopping should keep voting for now: some group depends on it, but only
-// until other voters have caught up. Voters that are down, stopping or under disk pressure are not worth waiting for.
+// until other voters have caught up. Voters that are down, stopping or full are not worth waiting for.
 func (v View) ShouldLinger(id string) bool {
 	return slices.ContainsFunc(v.Groups, func(g Group) bool {
 		able := func(voter string) bool {
-			return voter != id && g.reported(voter) && v.member(voter).Health.Unfit == ""
+			return voter != id && g.reported(voter) && v.member(voter).Health.Dependable()
 		}
 		return g.caughtUp(id) && v.needs(g, id) && isMajority(g.Voters, able)
 	})

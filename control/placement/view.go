@@ -19,15 +19,18 @@ type Member struct {
 	Volume    Volume // informational; planning ignores it
 }
 
-// mayLead reports whether leaderships can be transferred to the member.
-func (m Member) mayLead() bool {
-	return m.State == membership.Active && m.Reachable && m.Health.Unfit == ""
+// mayLead reports whether the member should get a share of the leaderships.
+func (m Member) mayLead() bool { return m.ableToLead() && m.Health.Unfit == "" }
+
+// ableToLead reports whether leaderships can be transferred to the member, if only as a last resort.
+func (m Member) ableToLead() bool {
+	return m.State == membership.Active && m.Reachable && m.Health.Dependable()
 }
 
-// mustNotLead reports whether the member's leaderships must be transferred away. This is not the opposite of mayLead: a
-// joining member is given no leaderships, but may keep one that it won in an election.
+// mustNotLead reports whether the member's leaderships must be transferred away. This is not the opposite of ableToLead:
+// a joining member is given no leaderships, but may keep one that it won in an election.
 func (m Member) mustNotLead() bool {
-	return m.State == membership.Draining || m.State == membership.Leaving || m.Health.Unfit != ""
+	return m.State == membership.Draining || m.State == membership.Leaving || !m.Health.Dependable()
 }
 
 // stays reports whether the member remains in the cluster.
@@ -106,7 +109,7 @@ func (v View) member(id string) Member {
 	return Member{ID: id, State: membership.Leaving}
 }
 
-// MayLead reports whether leaderships can be transferred to a member.
+// MayLead reports whether a member should get a share of the leaderships.
 func (v View) MayLead(id string) bool { return v.member(id).mayLead() }
 
 // Unserved returns the groups that this node cannot serve. A group is unserved in two cases:

@@ -6,7 +6,8 @@
 // so a plan can be reviewed, executed, inspected, and resumed after an interruption at any point.
 //
 // Invariants:
-//   - a node is stopped only when it leads no group, and all members are reachable and have caught up;
+//   - a node is stopped only when all other members are reachable, store entries and have caught up;
+//   - it then leads no group, unless disk pressure leaves it without a successor;
 //   - a restarted node is not stopped again: the plan records the boot id of the process to stop (Node.Boot), which
 //     tells it from later processes of the same node;
 //   - a rollout takes down at most one node at a time.

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -444,7 +443,7 @@ func (h *Host) Replica(group uint32) *raftgroup.Engine {
 
 // Pressure returns why the disk is under pressure, or "" if it is not. A log that cannot be shortened counts, so that other members
 // take over the leaderships and operators are alerted. It asks the file system for its free space.
-func (h *Host) Pressure() string { return cmp.Or(h.journal.pressure(), h.journal.lastingStall()) }
+func (h *Host) Pressure() string { return h.journal.worstPressure() }
 
 // close closes all replicas concurrently, because each waits for its heartbeats in flight.
 func (h *Host) close() error {

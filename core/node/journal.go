@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -119,6 +120,19 @@ func (j *journals) stalledBytes(id uint32) (total int64) {
 	return total
 }
 
+// roomLeft begins the description of disk pressure under which the node still stores entries. Other members rely on
+// that to tell a warning from a refusal (docs/internals/formats/control.md).
+const roomLeft = "disk pressure: the disk has "
+
+// worstPressure combines pressure and lastingStall, so that a warning hides no refusal.
+func (j *journals) worstPressure() string {
+	space, stall := j.pressure(), j.lastingStall()
+	if strings.HasPrefix(space, roomLeft) {
+		return cmp.Or(stall, space)
+	}
+	return cmp.Or(space, stall)
+}
+
 // lastingStall describes a stall that needs an operator, or returns "".
 func (j *journals) lastingStall() string {
 	if j.logs == nil {
@@ -129,8 +143,11 @@ func (j *journals) lastingStall() string {
 		if !stalled {
 			continue
 		}
-		if age := time.Since(stall.Since); age >= stalledReport || age >= refusingReport && j.stalledBytes(g.ID) > j.maxStalled.Load() {
+		switch age := time.Since(stall.Since); {
+		case age >= refusingReport && j.stalledBytes(g.ID) > j.maxStalled.Load():
 			return fmt.Sprintf("disk pressure: the log of group %d cannot be shortened: %v", g.ID, stall.Cause)
+		case age >= stalledReport:
+			return fmt.Sprintf(roomLeft+"room, but the log of group %d cannot be shortened: %v", g.ID, stall.Cause)
 		}
 	}
 	return ""
@@ -285,7 +302,7 @@ func (j *journals) updatePressure(refused error, free int64) string {
 	case refused != nil:
 		return fmt.Sprintf("disk pressure: no room to write to: %v", refused)
 	case j.underPressure:
-		return fmt.Sprintf("disk pressure: the disk has %d MiB free; it leads again at %d MiB", free>>20, j.watermarks.High>>20)
+		return fmt.Sprintf(roomLeft+"%d MiB free; it leads again at %d MiB", free>>20, j.watermarks.High>>20)
 	}
 	return ""
 }

@@ -273,6 +273,11 @@ func TestALogThatCannotBeShortenedIsDiskPressure(t *testing.T) {
 		if why, want := leader.Host().Pressure(), fmt.Sprintf("group %d", leader.group(name).ID); !strings.Contains(why, want) {
 			t.Errorf("the pressure is %q, and does not name %s", why, want)
 		}
+		leader.disk.SetFree(leader.journal.watermarks.Low - 1)
+		if why := leader.Host().Pressure(); why == "" || strings.HasPrefix(why, roomLeft) {
+			t.Errorf("a warning hides the refusal: %q", why)
+		}
+		leader.disk.SetFree(-1)
 		if why := followers[0].Host().Pressure(); why != "" {
 			t.Errorf("on a healthy member: %s", why)
 		}
