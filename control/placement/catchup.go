@@ -10,6 +10,7 @@ import (
 // This file has the only definition of "caught up": the group could depend on the replica now. A poll of the members
 // shows what each group has committed (View.Compare). A replica has caught up if it has all of that, at once or a moment
 // later (View.Recheck). So a backlog is measured by the time that it takes, whatever the number and size of its entries.
+// A slow member needs longer than that for every entry, so it only has to keep up (Pace).
 
 // maxUnapplied is how many committed entries a replica that has caught up may have stored, but not applied. A follower
 // may learn of a commit only with the next command, and elections and membership changes put entries between commands.

@@ -199,6 +199,8 @@ func TestASlowNodeCanBeRestartedAndReplaced(t *testing.T) {
 		slow.Start()
 		s.await(func() error { return s.probe("/readyz", 200, "ready", slow) })
 		s.must(s.Await(admin.Restarted(slow.ID), slow))
+		s.must(s.Await(admin.MayRestart(s.Nodes()[0].ID))) // because it keeps up
+		s.await(func() error { return s.probe("/readyz?rollout", 200, "ready", slow) })
 		successor := s.AddNode()
 		successor.SetPeers(s.Nodes()[0], successor)
 		successor.Start()

@@ -30,7 +30,9 @@ func (k *Reconciler) awaitTrailing(
 ) placement.View {
 	waits := func() bool { return len(v.Trailing()) > 0 && !enough(v) }
 	if time.Since(began) > catchUpTime && waits() { // the wait for a silent member must not count in favor of the others
-		v = v.Compare(k.fetch(ctx, slices.Sorted(maps.Keys(reports))))
+		began = time.Now()
+		reports = k.fetch(ctx, slices.Sorted(maps.Keys(reports)))
+		v = v.Compare(reports)
 	}
 	ctx, cancel := context.WithTimeout(ctx, catchUpTime+lastAnswerTime)
 	defer cancel()
@@ -41,7 +43,10 @@ func (k *Reconciler) awaitTrailing(
 		}
 		v = v.Recheck(k.fetch(ctx, v.Trailing()))
 	}
-	return v
+	if enough(v) { // a slow member must not get ahead of those that were given no time
+		return v
+	}
+	return k.pace.Review(v, reports, began, polled)
 }
 
 // fetch returns the reports of those of the given members that answer in time. This node may be one of them.

@@ -111,6 +111,7 @@ type Reconciler struct {
 	wake       chan struct{} // signaled to start the next round at once
 	tenures    tenures
 	extraPolls extraPolls
+	pace       placement.Pace
 
 	mu       sync.Mutex
 	leaving  bool             // StepDown was called
