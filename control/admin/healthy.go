@@ -156,7 +156,8 @@ func Problems(s Status) []string {
 	if why := mismatches(s); why != "" {
 		problems = append(problems, why)
 	}
-	named := namedUnfit(s)
+	unwarned := ignoreUnfit(s, warns) // Healthy names one cause, and a warning must not hide a worse one
+	named := namedUnfit(unwarned)
 	for _, m := range s.Members {
 		if why := m.Health.Problem(); why != "" && m.ID != named {
 			problems = append(problems, "node "+m.ID+": "+printable(why))
@@ -171,7 +172,7 @@ func Problems(s Status) []string {
 	if down := leaderless(s); down != "" && unreachableMembers(s) != "" { // Healthy names only the cause
 		problems = append([]string{down + ", so their streams are unavailable"}, problems...)
 	}
-	if ok, why := Healthy(s); !ok {
+	if ok, why := Healthy(unwarned); !ok {
 		problems = append([]string{why}, problems...)
 	}
 	return problems
@@ -261,10 +262,25 @@ func Restarted(id string) Goal {
 		if m, _ := s.Member(id); m.Health.Slow != "" {
 			s = ignoreLag(s, id)
 		}
-		s = ignoreUnfit(s, func(m placement.MemberStatus) bool { return m.Health.Warns() })
+		s = ignoreUnfit(s, warns)
 		shared := shareStore(s)
 		return Healthy(ignoreLockout(s, func(m placement.MemberStatus) bool { return m.ID != id && shared }))
 	}
+}
+
+// RestartsFirst reports whether a member should restart before the others. They may have to wait for one that is full or
+// slow, and its restart may be the cure.
+func (s Status) RestartsFirst(id string) bool {
+	m, _ := s.Member(id)
+	return m.Health.Full() || m.Health.Slow != ""
+}
+
+// WithProgressOf returns the status in which the node that sent own has caught up, if own says so.
+func (s Status) WithProgressOf(own Status) Status {
+	if m, _ := own.Member(own.Node); m.CaughtUp < max(groupsOf(s, own.Node), 1) {
+		return s
+	}
+	return ignoreLag(s, own.Node)
 }
 
 // shareStore reports whether all cold objects are in one store, so that no member needs the copies
@@ -285,6 +301,8 @@ func ignoreLockout(s Status, chosen func(placement.MemberStatus) bool) Status {
 	}
 	return s
 }
+
+func warns(m placement.MemberStatus) bool { return m.Health.Warns() }
 
 // ignoreUnfit returns a status in which the chosen members are fit.
 func ignoreUnfit(s Status, chosen func(placement.MemberStatus) bool) Status {

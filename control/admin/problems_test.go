@@ -105,3 +105,39 @@ func TestOnlyTheMemberThatIsBehindMayRestart(t *testing.T) {
 	s.Members[1].CaughtUp, s.Groups[0].Behind = 0, []string{"2", "3"}
 	check("restart one of two that are behind", admin.MayRestart("2"), waits)
 }
+
+func TestDiskPressureBlocksOnlyRestartsThatCostAQuorum(t *testing.T) {
+	const warning, full = "disk pressure: the disk has 300 MiB free", "disk pressure: no room to write to: ENOSPC"
+	for _, c := range []struct {
+		third            string // the others have the warning
+		itself, another  bool   // may restart
+		restarted, first bool
+	}{
+		{third: warning, itself: true, another: true, restarted: true},
+		{third: full, itself: true, first: true},
+		{third: "it is stopping"},
+		{third: "its disk has stalled for 9 s"},
+	} {
+		s := threeInS3()
+		s.Members[0].Health.Unfit, s.Members[1].Health.Unfit, s.Members[2].Health.Unfit = warning, warning, c.third
+		got := c
+		got.itself, _ = admin.MayRestart("3")(s)
+		got.another, _ = admin.MayRestart("1")(s)
+		got.restarted, _ = admin.Restarted("3")(s)
+		if got.first = s.RestartsFirst("3"); got != c {
+			t.Errorf("got %+v, want %+v", got, c)
+		}
+		if len(admin.Problems(s)) == 0 {
+			t.Errorf("%s: the operator is not told", c.third)
+		}
+	}
+}
+
+func TestAWarningHidesNoOtherProblem(t *testing.T) {
+	s := threeInS3()
+	s.Members[0].Health.Unfit, s.Members[2].CaughtUp = "disk pressure: the disk has 300 MiB free", 0
+	want := []string{"node 3 has caught up in 0 of 1 groups", "node 1: it is under disk pressure, but stores entries"}
+	if got := admin.Problems(s); !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -22,6 +22,7 @@ func TestTheAgentFollowsAnUpgradeOnceTheMembersAreHealthy(t *testing.T) {
 		"a node is absent":               {func(v *View) { v.Wanted.Nodes["d"] = Node{} }, 1},
 		"a successor is absent":          {func(v *View) { *v = succeeded() }, 1},
 		"certificates cannot be renewed": {func(v *View) { v.Unrenewed = true }, 1},
+		"a member is low on space":       {func(v *View) { v.member("b").Health.Unfit = lowOnSpace }, 1},
 		"a member is down":               {func(v *View) { v.member("b").Reachable = false }, 0},
 		"the node does not serve yet":    {func(v *View) { v.Process = Starting }, 0},
 		"the node has yet to restart":    {func(v *View) { v.upgrade(); v.Lease.Holder = "b" }, 0},

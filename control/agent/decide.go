@@ -1,6 +1,10 @@
 package agent
 
-import "fmt"
+import (
+	"fmt"
+
+	"ursula/control/admin"
+)
 
 // Verb is what a step does.
 type Verb string
@@ -106,6 +110,7 @@ func release(v View) *Step {
 	want := v.release()
 	current := v.Installed == want && v.Running == want
 	mine := v.Lease.Holder == v.Node
+	first := v.restartsFirst()
 	switch {
 	case want.Program == "" && v.Wanted.Program.URL != "":
 		return wait("there is no program yet")
@@ -121,6 +126,11 @@ func release(v View) *Step {
 		return nil // let run start the installed release; upgrade once the lease is free
 	case !mine && v.Lease.Holder != "" && !v.Expired:
 		return wait("node %s restarts first", v.Lease.Holder)
+	case first != "" && mine:
+		return &Step{Do: Yield, Why: "node " + first + " may need to restart first"}
+	case first != "":
+		_, why := admin.MayRestart(v.Node)(v.Status)
+		return &Step{Do: Wait, Why: "to restart: " + why, Topic: "to restart after node " + first}
 	case !mine:
 		return &Step{Do: Take, Why: "the node is to restart"}
 	case v.Process != Serving && (v.Installed != want || !v.Rolling):
@@ -129,6 +139,23 @@ func release(v View) *Step {
 		return &Step{Do: Install, Why: "the node cannot reach its object store, and other files are wanted"}
 	}
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}
+}
+
+// restartsFirst returns the id of a full or slow member that keeps this node from restarting, and could restart itself,
+// or "". Holding the lease meanwhile would keep that member from getting the binary or settings that may cure it.
+func (v View) restartsFirst() string {
+	if may, _ := admin.MayRestart(v.Node)(v.Status); may || v.Process != Serving || v.lockedOut() {
+		return ""
+	}
+	for _, m := range v.Status.Members {
+		if !v.Status.RestartsFirst(m.ID) {
+			continue
+		}
+		if may, _ := admin.MayRestart(m.ID)(v.Status); may {
+			return m.ID
+		}
+	}
+	return ""
 }
 
 // lockedOut reports whether this node has been unable to use its shared object store ever since its process started.

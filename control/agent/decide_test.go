@@ -13,6 +13,8 @@ const (
 	newer = "program-2"
 )
 
+const lowOnSpace, full = "disk pressure: the disk has 300 MiB free", "disk pressure: no room to write to: ENOSPC"
+
 // settled is node a of a cluster of three in which nothing is to do.
 func settled() View {
 	v := View{
@@ -130,6 +132,14 @@ func TestDecide(t *testing.T) {
 		{"the successor joins first", succeeded, func(v *View) { v.Machines["d"] = Machine{Disk: "disk-d"} }, Add, "d", false},
 		{"a dead node waits for no successor", succeeded, func(v *View) { v.member("c").Reachable = false }, Remove, "c", false},
 		{"nor does an unfit one", succeeded, func(v *View) { v.member("c").Health.Unfit = "disk pressure" }, Remove, "c", false},
+		{"one that only warns of its disk does", succeeded, func(v *View) { v.member("c").Health.Unfit = lowOnSpace }, Wait, "", false},
+		{"a full member gets the lease first", settled, func(v *View) { v.upgrade(); v.member("c").Health.Unfit = full }, Wait, "", false},
+		{"also if another has it", settled, func(v *View) {
+			v.upgrade()
+			v.Lease.Holder, v.member("c").Health.Unfit = "a", full
+		}, Yield, "", false},
+		{"the full member takes the lease", settled, func(v *View) { v.upgrade(); v.member("a").Health.Unfit = full }, Take, "", false},
+		{"a warning changes no order", settled, func(v *View) { v.upgrade(); v.member("c").Health.Unfit = lowOnSpace }, Take, "", false},
 		{"nor does one of four", succeeded, func(v *View) {
 			v.Status.Members = append(v.Status.Members, placement.MemberStatus{ID: "e", State: membership.Active, Reachable: true})
 		}, Remove, "c", false},

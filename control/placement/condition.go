@@ -39,6 +39,8 @@ func (h Health) Problem() string {
 	switch {
 	case h.DiskStall > 0:
 		return fmt.Sprintf("its disk has stalled for %d s", h.DiskStall)
+	case h.Warns():
+		return "it is under disk pressure, but stores entries"
 	case h.DiskPressure:
 		return "it is under disk pressure"
 	case h.Slow != "":

@@ -134,7 +134,26 @@ func (e *Executor) check(ctx context.Context, p Plan, i int) (Verdict, Observati
 	n := p.node(p.Steps[i].Node)
 	s.Cluster, s.ClusterErr = e.Cluster.Status(ctx)
 	s.Node, s.NodeErr = e.Nodes.Probe(ctx, *n)
-	return Evaluate(p.Steps[i].Do, *n, p.Command != "", s), s
+	v := Evaluate(p.Steps[i].Do, *n, p.Command != "", s)
+	if !v.Done && v.Act == "" {
+		s.Cluster = e.askSlowNodes(ctx, p, s.Cluster, n.ID)
+		v = Evaluate(p.Steps[i].Do, *n, p.Command != "", s)
+	}
+	return v, s
+}
+
+// askSlowNodes completes a status with what the slow nodes other than the step's say about their own progress. Release
+// 0.7 cannot tell that a slow node keeps up. Such a node is upgraded first, and can then tell by itself.
+func (e *Executor) askSlowNodes(ctx context.Context, p Plan, s admin.Status, except string) admin.Status {
+	for _, n := range p.Nodes {
+		if m, _ := s.Member(n.ID); n.ID == except || m.Health.Slow == "" || s.Behind(n.ID) == 0 {
+			continue
+		}
+		if own, err := e.Nodes.Probe(ctx, n); err == nil {
+			s = s.WithProgressOf(own)
+		}
+	}
+	return s
 }
 
 func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err error) {

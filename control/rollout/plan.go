@@ -19,7 +19,7 @@ type Verb string
 // step.
 const (
 	Verify  Verb = "verify"   // all members are reachable and have caught up
-	Drain   Verb = "drain"    // the node leads no group
+	Drain   Verb = "drain"    // the node leads no group that another could take
 	Stop    Verb = "stop"     // its process has exited
 	Start   Verb = "start"    // a new process answers
 	CatchUp Verb = "catch up" // its replicas have caught up
@@ -35,6 +35,8 @@ type Node struct {
 	// Boot identifies the process to stop: each process of a node reports a different boot id. Boot is "" until it is
 	// recorded, which happens before the stop is requested.
 	Boot string `json:"boot,omitempty"`
+	// First makes New put the node before the others (see admin.Status.RestartsFirst).
+	First bool `json:"-"`
 }
 
 // Step is one action on one node, such as draining or stopping it.
@@ -53,10 +55,18 @@ type Plan struct {
 	Steps   []Step `json:"steps"`
 }
 
-// New plans a rollout over the nodes, in the order of their ids.
+// New plans a rollout over the nodes, in the order of their ids, beginning with those that are marked First.
 func New(nodes []Node, command string) Plan {
 	p := Plan{Command: command, Nodes: slices.Clone(nodes)}
-	slices.SortFunc(p.Nodes, func(a, b Node) int { return membership.CompareIDs(a.ID, b.ID) })
+	slices.SortFunc(p.Nodes, func(a, b Node) int {
+		switch {
+		case a.First == b.First:
+			return membership.CompareIDs(a.ID, b.ID)
+		case a.First:
+			return -1
+		}
+		return 1
+	})
 	for _, n := range p.Nodes {
 		for _, v := range verbs() {
 			p.Steps = append(p.Steps, Step{Node: n.ID, Do: v})

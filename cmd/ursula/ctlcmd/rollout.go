@@ -217,7 +217,7 @@ func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error
 			missing[m.ID] = true
 		}
 		if !found[s.Node] {
-			nodes = append(nodes, rollout.Node{ID: s.Node, Admin: address})
+			nodes = append(nodes, rollout.Node{ID: s.Node, Admin: address, First: s.RestartsFirst(s.Node)})
 		}
 		found[s.Node] = true
 	}
