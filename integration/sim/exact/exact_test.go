@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"runtime/metrics"
 	"strings"
 	"sync"
 	"testing"
@@ -93,6 +94,24 @@ func TestASelectOfSeveralTimersFollowsTheSeed(t *testing.T) {
 		all.Wait()
 	}
 	if first, second := inBubble(t, 1, race), inBubble(t, 1, race); first != second {
+		t.Errorf("the traces are %q and %q", first, second)
+	}
+}
+
+// A watchdog reads the runtime's metrics in real time, so on a busy machine it does that before the bubble does.
+func TestReadingMetricsOutsideTheBubbleChangesNoTrace(t *testing.T) {
+	const outsiderIsFirst = "URSULA_TEST_OUTSIDER_IS_FIRST"
+	read := func() { metrics.Read([]metrics.Sample{{Name: "/sched/goroutines:goroutines"}}) }
+	if os.Getenv(outsiderIsFirst) != "" {
+		read()
+	}
+	start := func(*testing.T, *Schedule) {
+		read()
+		time.Sleep(time.Second) // the next step adds the goroutine's random state to the trace
+	}
+	first := inBubble(t, 1, start)
+	t.Setenv(outsiderIsFirst, "1")
+	if second := inBubble(t, 1, start); first != second {
 		t.Errorf("the traces are %q and %q", first, second)
 	}
 }
