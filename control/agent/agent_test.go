@@ -2,7 +2,10 @@ package agent
 
 import (
 	"context"
+	"io"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"testing"
 	"time"
 
@@ -20,7 +23,7 @@ type fakeMachine struct {
 func (*fakeMachine) Describe() (Directory, error)            { return Directory{"disk", "one", true}, nil }
 func (*fakeMachine) Claim() error                            { return nil }
 func (*fakeMachine) Bootstrap(ClusterIdentity, Wanted) error { return nil }
-func (*fakeMachine) Secret() string                          { return "" }
+func (*fakeMachine) Secret() string                          { return "secret" }
 func (*fakeMachine) Restart(context.Context) error           { return nil }
 
 func (m *fakeMachine) Start(context.Context) error {
@@ -50,5 +53,21 @@ func TestAMemberStartsWithoutTheBucket(t *testing.T) {
 	}
 	if _, err := a.step(t.Context()); err == nil || m.starts != 1 {
 		t.Errorf("the member was started %d times (%v)", m.starts, err)
+	}
+}
+
+// An agent that cannot read the status adds no member, restarts its node without a rollout, and sees no quorum.
+func TestTheAgentSeesANodeWhosePolicyClosesTheAdminPort(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer secret" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		_, _ = io.WriteString(w, `{"node":"a","members":[{"id":"a","state":"active"}],"groups":[{"leader":"a"}]}`)
+	}))
+	defer node.Close()
+	o := Options{Node: "a", Admin: node.URL, Disk: &fakeMachine{}}
+	if process, status := o.probe(t.Context()); !(View{Process: process, Status: status}).quorum() {
+		t.Errorf("process %d, status %+v", process, status)
 	}
 }

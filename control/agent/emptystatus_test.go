@@ -55,7 +55,7 @@ func TestAnEmptyStatusIsNoQuorum(t *testing.T) {
 }
 
 func TestAnEmptyStatusErasesNoPublishedMemberList(t *testing.T) {
-	a, v := &Agent{Options: Options{Node: "a", Admin: justStarted(t, 1000, "")}}, settled()
+	a, v := &Agent{Options: Options{Node: "a", Admin: justStarted(t, 1000, ""), Disk: &fakeMachine{}}}, settled()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	v.Process, v.Status = a.probe(ctx)
@@ -95,7 +95,7 @@ func TestARepeatedRecoverySparesANodeThatJustStarted(t *testing.T) {
 // Install restarts a voter without asking whether its groups can spare it.
 func TestAnEmptyStatusSkipsNoRollout(t *testing.T) {
 	for empty := range int64(2) {
-		o, v := Options{Node: "a", Admin: justStarted(t, empty, "a")}, settled()
+		o, v := Options{Node: "a", Admin: justStarted(t, empty, "a"), Disk: &fakeMachine{}}, settled()
 		v.Settings, v.Lease.Holder = Settings{"groups": "4"}, "a"
 		v.Process, v.Status = o.probe(t.Context())
 		if step := Decide(v); step.Do == Install {

@@ -305,12 +305,13 @@ func (a *Agent) refreshEdgeCertificate(ctx context.Context, v *View) {
 // probe queries the node's admin port for the state of its process. For about a second after a start, the status is
 // empty, which proves neither a quorum nor its loss. So probe waits up to five seconds for a full one.
 func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
-	s, err := rollout.Processes{}.Probe(ctx, o.self())
+	node := rollout.Processes{Secret: o.Disk.Secret()} // an access policy may require the secret for the status, too
+	s, err := node.Probe(ctx, o.self())
 	for range 50 {
 		if err != nil || len(s.Groups) > 0 || backoff.Sleep(ctx, 100*time.Millisecond) != nil {
 			break
 		}
-		s, err = rollout.Processes{}.Probe(ctx, o.self())
+		s, err = node.Probe(ctx, o.self())
 	}
 	switch {
 	case err == nil && len(s.Groups) > 0:
