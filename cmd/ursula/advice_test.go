@@ -28,3 +28,23 @@ func TestRefusalsHaveTheReasonAndAdvice(t *testing.T) {
 		server.Close()
 	}
 }
+
+func TestARefusalOfCtlNamesItsCredential(t *testing.T) {
+	closed := problem.Problem{Status: 401, Code: "unauthenticated", Detail: "send a token"}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { problem.Write(w, closed) }))
+	defer server.Close()
+	t.Setenv("URSULA_TOKEN", "token")
+	for secret, why := range map[string]string{"": "URSULA_TOKEN is not sent", "wrong": "the secret is refused"} {
+		t.Setenv("URSULA_ADMIN_SECRET", secret)
+		for _, command := range []string{"cluster status", "cluster verify", "cluster drain 1", "backup create b"} {
+			code, _, stderr := ursula(t, append([]string{"ctl", "--admin", server.URL}, strings.Fields(command)...)...)
+			if code != exitFailed || !strings.Contains(stderr, why) || !strings.Contains(stderr, "--secret-file") ||
+				!strings.Contains(stderr, "URSULA_ADMIN_SECRET") {
+				t.Errorf("%s with the secret %q: exit %d, %q", command, secret, code, stderr)
+			}
+		}
+	}
+	if _, _, stderr := ursula(t, "ctl", "bucket", "ls", "--server", server.URL); !strings.Contains(stderr, "token in URSULA_TOKEN") {
+		t.Errorf("bucket ls: %q", stderr)
+	}
+}

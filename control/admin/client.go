@@ -54,7 +54,7 @@ const attemptTimeout = 15 * time.Second
 
 // NewClient returns a client of nodes given by their admin URLs, such as
 // http://127.0.0.1:4438. Requests that change something need the cluster's admin
-// secret; without it they are refused.
+// secret, and so do all others if the access policy closes the admin port.
 func NewClient(secret string, addresses ...string) (*Client, error) {
 	c := &Client{secret: secret, answered: new(atomic.Int32), http: redirect.Confine(&http.Client{Timeout: attemptTimeout}), Pause: 500 * time.Millisecond}
 	for _, a := range addresses {
@@ -190,6 +190,9 @@ func (c *Client) send(ctx context.Context, method string, to *url.URL, body []by
 		if why := redirect.Explain(resp); why != "" {
 			p.Detail += "; " + why
 		}
+		if p.Code == "unauthenticated" {
+			p.Detail = c.explainClosedPort(p.Detail)
+		}
 		return p
 	case !isAnswer(resp.StatusCode, answer, into):
 		return fmt.Errorf("%s: status %d with content type %.100q is no answer of the admin API, so the outcome is unknown; a proxy may have sent it",
@@ -201,6 +204,15 @@ func (c *Client) send(ctx context.Context, method string, to *url.URL, body []by
 		return fmt.Errorf("%s: %w", to, err)
 	}
 	return nil
+}
+
+// explainClosedPort rewords a refusal by the access policy. That asks for a token, which this client does not take.
+func (c *Client) explainClosedPort(detail string) string {
+	why := "the access policy closes the admin port, and URSULA_TOKEN is not sent there"
+	if c.secret != "" {
+		why = "the secret is refused (" + detail + "): it may be that of another cluster, or the node is still starting"
+	}
+	return why + "; " + errSecret.Error()
 }
 
 // isAnswer tells a node's response of status 2xx from one that a proxy has sent in its place. If into is nil, a node sends

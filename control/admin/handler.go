@@ -344,7 +344,7 @@ var (
 	errQuery           = errors.New("query is not of the documented form")
 	errBusy            = errors.New("another digest is being computed")
 	errNotBootstrapped = errors.New("the cluster has not begun yet")
-	errSecret          = errors.New("this needs the cluster's admin secret: give ursula ctl --secret-file DATA/admin-secret, of the data directory of any member")
+	errSecret          = errors.New("this needs the cluster's admin secret: give ursula ctl --secret-file DATA/admin-secret, of the data directory of any member, or set URSULA_ADMIN_SECRET")
 )
 
 // ErrGroup says that there is no such group.
