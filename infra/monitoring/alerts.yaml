@@ -9,8 +9,19 @@ groups:
         for: 3m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} does not answer scrapes."
+          summary: "{{ $labels.instance }} is down, or refuses scrapes."
           runbook: docs/operate/troubleshooting-cluster.md#a-process-has-stopped
+      - alert: UrsulaMetricsMissing
+        # UrsulaDown needs a target. This is for a job that has lost all of them, and for a Prometheus that never had one.
+        expr: |
+          (group by (cluster, job) (present_over_time(ursula_ready[1h]) or present_over_time(ursula_agent_alarm[1h]))
+            unless group by (cluster, job) (ursula_ready or ursula_agent_alarm or up == 0))
+          or (absent(present_over_time(ursula_ready[1h])) unless on () up{job=~"ursula.*"} == 0)
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: 'No metrics arrive from {{ or $labels.job "any server" }}, so its other alerts cannot fire.'
+          runbook: docs/operate/troubleshooting-cluster.md#metrics-are-missing
       - alert: UrsulaNotReady
         expr: ursula_ready == 0
         for: 10m

@@ -5,6 +5,7 @@ tests:
   - name: a condition fires with the first scrape that shows it, and for its node only
     interval: 1m
     input_series:
+      - &ready {series: ursula_ready, values: "1x71"}
       - {series: 'ursula_node_condition{instance="a", condition="disk_stalled"}', values: "0 1 1"}
       - {series: 'ursula_node_condition{instance="b", condition="disk_stalled"}', values: "0 0 0"}
       - {series: 'ursula_node_condition{instance="b", condition="slow"}', values: "0 1 1"}
@@ -22,6 +23,7 @@ tests:
   - name: a disk that hangs for 20 s in every 40 fires without a gap, and not as a slow member or a failing store
     interval: 1m
     input_series:
+      - *ready
       - {series: 'ursula_node_condition{instance="a", condition="disk_stalled"}', values: "1 0 1 0 1 0 1 0 1 0 1 0 0 0 0"}
       - {series: 'ursula_node_condition{instance="a", condition="slow"}', values: "1x10 0x3"}
       - {series: 'ursula_store_failing{instance="a"}', values: "1x10 0x3"}
@@ -52,6 +54,7 @@ tests:
   - name: a violated invariant fires for an hour, also if the first scrape has it
     interval: 1m
     input_series:
+      - *ready
       - {series: 'ursula_invariant_violations_total{instance="later", check="term_falls"}', values: "0 1x70"}
       - {series: 'ursula_invariant_violations_total{instance="at the start", check="term_falls"}', values: "1x71"}
       - {series: 'ursula_invariant_violations_total{instance="never", check="term_falls"}', values: "0x71"}
@@ -84,3 +87,31 @@ tests:
             exp_annotations:
               summary: 1 requests per second fail, more than one in a hundred.
               runbook: docs/operate/troubleshooting.md#requests-fail
+
+  - name: a source that refuses scrapes, or whose targets are gone, has one alert
+    interval: 1m
+    input_series:
+      - {series: 'ursula_ready{job="ursula", instance="stays"}', values: "1x20"}
+      - {series: 'ursula_ready{job="ursula", instance="was removed"}', values: "1 stale"}
+      - {series: 'ursula_ready{job="ursula-edge", instance="gone"}', values: "1 stale"}
+      - {series: 'ursula_agent_alarm{job="ursula-agent", instance="gone"}', values: "0 stale"}
+      - {series: 'ursula_ready{job="ursula-closed", instance="refuses"}', values: "1 stale"}
+      - {series: 'up{job="ursula-closed", instance="refuses"}', values: "1 0x19"}
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="UrsulaMetricsMissing", job="ursula-edge"}', value: 1}
+          - {labels: '{alertname="UrsulaMetricsMissing", job="ursula-agent"}', value: 1}
+          - {labels: '{alertname="UrsulaDown", job="ursula-closed"}', value: 1}
+
+  - name: a Prometheus without any server says so
+    interval: 1m
+    alert_rule_test:
+      - alertname: UrsulaMetricsMissing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations:
+              summary: No metrics arrive from any server, so its other alerts cannot fire.
+              runbook: docs/operate/troubleshooting-cluster.md#metrics-are-missing
