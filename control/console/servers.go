@@ -50,7 +50,9 @@ func (c *Console) refuseServers(w http.ResponseWriter, r *http.Request, status i
 	case status == http.StatusUnauthorized:
 		c.refuseToken(w, r, status, "")
 	case status == http.StatusForbidden:
-		c.renderNotice(w, r, status, "You may not see the servers", h.P(g.Text("A rule of the policy file with may = [\"administer\"] permits it. The console at the admin port may show them, too.")))
+		c.renderNotice(w, r, status, "You may not see the servers",
+			h.P(g.Text("A rule of the policy file with may = [\"administer\"] permits it. The console at the admin port may show them, too.")),
+			h.P(g.Text("The first such rule closes the admin port: ursula ctl then needs the admin secret, and a collector of metrics must be in --trusted-scrapers.")))
 	default:
 		c.renderNotice(w, r, status, http.StatusText(status), h.P(g.Text(cause.Error())))
 	}

@@ -103,6 +103,7 @@ type Config struct {
 
 	CORSCredentials bool   // browsers may send cookies from these pages
 	TrustedProxies  string // networks, separated by commas
+	TrustedScrapers string // networks that read metrics without a credential, separated by commas
 	HealthListen    string // host:port of health checks alone; empty: none
 
 	Cache       Cache

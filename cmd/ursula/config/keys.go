@@ -79,6 +79,8 @@ func groups() []group {
 				func(c *Config) value { return textOf(&c.Access.Tokens) }},
 			{"policy", "TOML file with authorization rules; reloaded on change; if omitted, any valid credential may use all streams",
 				func(c *Config) value { return textOf(&c.Access.Policy) }},
+			{"trusted-scrapers", "comma-separated networks that may read /metrics on the admin address without a credential, even if the policy closes that address",
+				func(c *Config) value { return listOf(&c.TrustedScrapers) }},
 			{"url-key", "file with the secrets for signed URLs, one per line; reloaded on change; empty: no signed URLs",
 				func(c *Config) value { return textOf(&c.Access.URLKey) }},
 			{"auth-issuer", "URL of the OpenID Connect issuer whose tokens are accepted",

@@ -204,8 +204,8 @@ func TestRefusals(t *testing.T) {
 			want: []string{"auth-issuer: --auth jwt needs", "auth-audience: --auth jwt needs"},
 		},
 		"a port for clients that is half open": {
-			args: []string{"--tls-cert=a.pem", "--trusted-proxies=10.0.0.0/8,lb.internal", "--health-listen=4440", "--cors-credentials", "--compress=off", "--compress-sse"},
-			want: []string{"tls-cert, tls-key: give both", `trusted-proxies: "lb.internal" is neither`, "health-listen:", "compress-sse: needs", "cors-credentials: any page"},
+			args: []string{"--tls-cert=a.pem", "--trusted-proxies=10.0.0.0/8,lb.internal", "--trusted-scrapers=prometheus", "--health-listen=4440", "--cors-credentials", "--compress=off", "--compress-sse"},
+			want: []string{"tls-cert, tls-key: give both", `trusted-proxies: "lb.internal" is neither`, `trusted-scrapers: "prometheus" is neither`, "health-listen:", "compress-sse: needs", "cors-credentials: any page"},
 		},
 		"an origin that is none": {
 			args: []string{"--cors-origin=https://a.example, https://b.example/path"},

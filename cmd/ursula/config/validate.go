@@ -77,6 +77,9 @@ func (c Config) validateAddresses() error {
 	if _, err := proxies.Parse(c.TrustedProxies); err != nil {
 		problems = append(problems, fmt.Errorf("trusted-proxies: %w", err))
 	}
+	if _, err := proxies.Parse(c.TrustedScrapers); err != nil {
+		problems = append(problems, fmt.Errorf("trusted-scrapers: %w", err))
+	}
 	return errors.Join(append(problems, baseURL("public-url", c.PublicURL, "https://streams.example.com"), c.validateOrigins())...)
 }
 

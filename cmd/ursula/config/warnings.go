@@ -83,6 +83,8 @@ func (c Config) whyIneffective(name string) string {
 		return "without auth jwt"
 	case is("insecure") && c.Access.Auth != AuthNone:
 		return "with auth " + string(c.Access.Auth) + ": clients must still authenticate"
+	case is("trusted-scrapers") && c.Access.Policy == "":
+		return "without policy: everybody who reaches admin-listen may read the metrics"
 	case is("replicas", "zone", "replace-after", "cluster-cert", "cluster-key", "cluster-ca") && standalone:
 		return "without cluster-listen"
 	case is("replicas", "replace-after", "cold-cache", "stale-reads") && !c.Cold.Store.Shared():

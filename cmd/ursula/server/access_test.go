@@ -44,6 +44,28 @@ func TestBothPortsAsk(t *testing.T) {
 	}
 }
 
+func TestTrustedScrapersGetOnlyTheMetrics(t *testing.T) {
+	s := openServerWith(t, new(questions), func(c *config.Config) { c.TrustedScrapers, c.Pprof = "192.0.2.0/24", true })
+	const trusted, other = "192.0.2.7:1", "127.0.0.1:1"
+	for _, c := range []struct {
+		from, method, target string
+		want                 int
+	}{
+		{trusted, "GET", "/metrics", http.StatusOK},
+		{other, "GET", "/metrics", http.StatusForbidden},
+		{trusted, "POST", "/metrics", http.StatusForbidden},
+		{trusted, "GET", "/v1/cluster", http.StatusForbidden},
+		{trusted, "GET", "/debug/pprof/cmdline", http.StatusForbidden},
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(c.method, "http://127.0.0.1"+c.target, nil)
+		r.RemoteAddr = c.from
+		r.Header.Set("X-Forwarded-For", "192.0.2.7")
+		if s.admin.Handler.ServeHTTP(w, r); w.Code != c.want {
+			t.Errorf("%+v: %d", c, w.Code)
+		}
+	}
+}
+
 // reader allows subscriptions, and their streams to one token.
 type reader struct{}
 

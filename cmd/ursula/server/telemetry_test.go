@@ -19,10 +19,13 @@ func openServer(t *testing.T) *Server {
 	return openServerWith(t, access.AllowAll{})
 }
 
-func openServerWith(t *testing.T, policy access.Policy) *Server {
+func openServerWith(t *testing.T, policy access.Policy, changes ...func(*config.Config)) *Server {
 	t.Helper()
 	c := config.Default()
 	c.AdminListen, c.Data, c.Groups = "127.0.0.1:0", t.TempDir(), 2
+	for _, change := range changes {
+		change(&c)
+	}
 	s := newTestServer(c, slog.New(slog.DiscardHandler))
 	s.access = policy
 	t.Cleanup(func() {

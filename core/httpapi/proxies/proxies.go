@@ -72,10 +72,16 @@ func (h restoring) Prepare(response http.Header, r async.Request) async.Responde
 
 // restore returns the client's original request if r comes from a trusted proxy, and otherwise r.
 func (t Trusted) restore(r *http.Request) *http.Request {
-	if peer, err := netip.ParseAddrPort(r.RemoteAddr); err == nil && t.contains(peer.Addr()) {
+	if t.Sent(r) {
 		return t.original(r)
 	}
 	return r
+}
+
+// Sent reports whether r.RemoteAddr is in one of the networks. It reads no header.
+func (t Trusted) Sent(r *http.Request) bool {
+	peer, err := netip.ParseAddrPort(r.RemoteAddr)
+	return err == nil && t.contains(peer.Addr())
 }
 
 func (t Trusted) contains(address netip.Addr) bool {

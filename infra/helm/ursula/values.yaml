@@ -13,6 +13,7 @@ auth:
 
 # Settings of nodes and edges, by their keys in docs/reference/configuration.md, such as cold: s3://my-bucket/ursula.
 # compress-sse: true saves traffic to browsers, but can break backends that relay SSE.
+# If a rule of the policy has administer, list the network of your Prometheus in trusted-scrapers.
 settings: {}
 
 # Sources of environment variables for nodes and edges, such as a Secret with AWS credentials.
