@@ -142,7 +142,8 @@ probe_endpoint() {
 cluster_status() {
     local command attempt
     call_aws ssm send-command --instance-ids "$1" --document-name AWS-RunShellScript --timeout-seconds 30 \
-        --parameters '{"commands":["ursula ctl cluster status 2>&1"],"executionTimeout":["30"]}' --query Command.CommandId || return
+        --parameters '{"commands":["ursula ctl cluster status --secret-file /var/lib/ursula/admin-secret 2>&1"],"executionTimeout":["30"]}' \
+        --query Command.CommandId || return
     command=$reply
     for ((attempt = 0; attempt < 20; attempt++)); do
         sleep 1

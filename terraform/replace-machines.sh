@@ -45,13 +45,15 @@ rejoined() {
 # holds RULES NODE: asks a node whether a condition holds, and prints why not.
 holds() {
     local machine command
-    local line="ursula ctl cluster status --groups | awk '$1 /^GROUP/ { seen = 1 } END { exit bad || !seen }'"
+    local status="ursula ctl cluster status --groups --secret-file /var/lib/ursula/admin-secret" # a policy may close the admin port
+    local line="$status | awk '$1 /^GROUP/ { seen = 1 } END { exit bad || !seen }'"
     machine=$(machine "$2")
     [[ -n $machine ]] || { echo "node $2 has no machine"; return 1; }
     command=$(aws ssm send-command --instance-ids "$machine" --document-name AWS-RunShellScript --output text \
         --parameters "commands=[\"$line\"]" --query Command.CommandId) || return
     aws ssm wait command-executed --instance-id "$machine" --command-id "$command" 2>/dev/null && return
-    aws ssm get-command-invocation --instance-id "$machine" --command-id "$command" --output text --query StandardOutputContent
+    aws ssm get-command-invocation --instance-id "$machine" --command-id "$command" --output text \
+        --query '[StandardOutputContent, StandardErrorContent]'
     return 1
 }
 

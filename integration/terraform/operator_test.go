@@ -138,7 +138,7 @@ func (r *rehearsal) awaitHealthy() {
 	r.t.Helper()
 	for _, m := range r.instances {
 		r.balancer.await(r.nodeGroup(), m.address, "healthy")
-		m.await(`ursula ctl cluster status | tee /dev/stderr | grep -x healthy`)
+		m.await(`ursula ctl cluster status --secret-file /var/lib/ursula/admin-secret | tee /dev/stderr | grep -x healthy`)
 	}
 	r.load.AwaitProgress()
 }

@@ -55,6 +55,7 @@ esac`)
 // TestNoReplacementCostsAQuorum gives the script a status, and sees whether it ends the machine of node a.
 func TestNoReplacementCostsAQuorum(t *testing.T) {
 	const absent = " is wanted, but is not a member"
+	const needsSecret = "[[ $* == *' --secret-file /var/lib/ursula/admin-secret'* ]] || exit 1\n" // as with a rule for administer
 	for name, row := range map[string]struct {
 		verdict, voters string
 		ends, goesOn    bool
@@ -75,7 +76,7 @@ func TestNoReplacementCostsAQuorum(t *testing.T) {
 		m.program("ursula", "exit 1")
 		if row.verdict != "" {
 			members := "\n\nNODE STATE\n" + strings.ReplaceAll(row.voters, ",", " active\n") + " active"
-			m.program("ursula", "echo '"+row.verdict+members+"\n\nGROUP LEADER VOTERS LEARNERS LAG\n0 b "+row.voters+" - 0'")
+			m.program("ursula", needsSecret+"echo '"+row.verdict+members+"\n\nGROUP LEADER VOTERS LEARNERS LAG\n0 b "+row.voters+" - 0'")
 		}
 		m.program("sleep", "exit 1") // ends the script when it waits
 		m.program("aws", `

@@ -2,6 +2,7 @@ package terraform_test
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -14,24 +15,32 @@ const (
 	rule    = "module.edge[0].aws_lb_listener_rule.all"
 )
 
-// testSwitches turns edges and the Lambda on, and off again. Clients always have somebody who answers.
+// closingPolicy allows everything with streams, and closes the admin port.
+const closingPolicy = `allow = [
+  {subject = "*", may = ["read", "append", "create", "delete", "manage"], bucket = "*", streams = ["**"]},
+  {subject = "operator", may = ["administer"]},
+]`
+
+// testSwitches turns edges, the Lambda and a policy on, and off again. Clients always have somebody who answers.
 func testSwitches(t *testing.T, w *workspace, aws *account) {
 	before := w.price()
-	changes, steps := w.apply("-var", "edges=true", "-var", "lambda=true")
+	write(t, filepath.Join(w.dir, "policy.toml"), closingPolicy)
+	on := []string{"-var", "edges=true", "-var", "lambda=true", "-var", "policy=policy.toml"}
+	changes, steps := w.apply(on...)
 	if row := fmt.Sprintf("| edges | $%d a month", w.price()-before); !strings.Contains(read(t, "docs/operate/aws.md"), row) {
 		t.Errorf("docs/operate/aws.md does not have %s", row)
 	}
 	testOnly(t, changes, "create")
 	testOrder(t, steps, "create_complete "+service, "create_start "+rule)
 	if harness.Long() { // TestUpgradeFromRelease also ends with an empty plan of both
-		w.settled("-var", "edges=true", "-var", "lambda=true")
+		w.settled(on...)
 	}
 	state := w.state()
 	t.Run("rehearsal", func(t *testing.T) { testRehearsal(t, w.in(t), aws, state) })
 	t.Run("who gets what", func(t *testing.T) { testRules(t, state) })
 	t.Run("no server can touch versions", func(t *testing.T) { testRolesCannotTouchVersions(t, state) })
 
-	changes, steps = w.apply()
+	changes, steps = w.apply("-var", "remove_policy=true")
 	testOnly(t, changes, "delete")
 	testOrder(t, steps, "delete_complete "+rule, "delete_start "+service)
 }
@@ -51,7 +60,7 @@ func testOnly(t *testing.T, changes []string, action string) {
 	for _, change := range changes {
 		ours := strings.HasPrefix(change, action+" module.edge[0].") || strings.HasPrefix(change, action+" module.lambda[0].") ||
 			strings.HasPrefix(change, action+" module.telemetry.aws_cloudwatch_metric_alarm.health[") && strings.HasSuffix(change, `-edge"]`) ||
-			change == action+` module.telemetry.aws_cloudwatch_metric_alarm.silent["edge"]`
+			change == action+` module.telemetry.aws_cloudwatch_metric_alarm.silent["edge"]` || change == action+` module.nodes.aws_s3_object.file["policy.toml"]`
 		if !ours && change != "update module.nodes.aws_s3_object.cluster" && change != "update module.telemetry.aws_cloudwatch_dashboard.this" {
 			t.Errorf("the switch does this, too: %s", change)
 		}

@@ -32,7 +32,7 @@ const (
 // Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one capacity unit.
 func (p Prices) Fixed(c Cluster) float64 {
 	node := p.Hours*(p.InstanceHour[c.Type]+p.AddressHour) + 10*p.DiskGBMonth + 2*p.Every(secretPoll, p.SecretCall) +
-		(serverMetrics+5)*p.MetricMonth + 15*p.AlarmMonth // a node also reports its disk and its conditions
+		(serverMetrics+5)*p.MetricMonth + 17*p.AlarmMonth // a node also reports its disk and its conditions
 	shared := p.Hours*(p.BalancerHour+p.BalancerUnitHour+zones*p.AddressHour) + 3*p.SecretMonth + 3*p.AlarmMonth + p.DashboardMonth
 	if c.Internal {
 		shared += p.InternalBalancer()

@@ -15,7 +15,12 @@ locals {
   own_receiver = var.collector == null && contains(keys(var.settings), "otlp-endpoint")
   given        = { for key, value in var.settings : key => value if local.own_receiver || !startswith(key, "otlp-") }
 
-  settings = merge(local.given, {
+  # A policy may close the admin port, and the collector has no credential. Only the task's containers have this address.
+  scrapers = var.collector == null || !contains(keys(var.settings), "policy") ? {} : {
+    "trusted-scrapers" = join(",", compact(["127.0.0.1", lookup(var.settings, "trusted-scrapers", "")]))
+  }
+
+  settings = merge(local.given, local.scrapers, {
     "nodes"         = join(",", [for address in var.nodes : "${address}:5437"])
     "health-listen" = "0.0.0.0:4440"
     "cluster-cert"  = local.certificate

@@ -14,6 +14,10 @@ locals {
     "s3-region"       = data.aws_region.here.region
     "trusted-proxies" = join(",", var.subnets[*].cidr)
   })
+
+  # A policy may close the admin port, and the machine's collector has no credential. The agent passes settings as
+  # environment variables, so a release that lacks this one still starts.
+  scrapers = contains(keys(var.settings), "policy") ? { "trusted-scrapers" = "127.0.0.1" } : {}
 }
 
 resource "aws_s3_object" "program" {
@@ -55,7 +59,7 @@ resource "aws_s3_object" "cluster" {
       zone    = var.subnets[number].zone
       leaving = contains(var.leaving, name)
     } }
-    serve  = local.serve
+    serve  = merge(local.serve, local.scrapers)
     secret = local.secret
     edges  = var.edges ? local.edges : ""
   })

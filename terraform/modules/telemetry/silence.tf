@@ -2,19 +2,23 @@
 # nobody. One alarm for each source says so, instead of all of them.
 
 locals {
-  # The agent's metric needs both the agent and the collector.
-  node_signal = local.of_node["agent"]
+  # The sources on a machine, by the prefix of their alarm's name. Each needs the collector, too.
+  node_signals = {
+    ""        = { what = "metrics", why = "its machine, collector or agent is down", like = local.of_node["agent"] }
+    "disk-"   = { what = "use of its disk", why = "its machine or collector is down, or the disk is not mounted", like = local.of_node["disk"] }
+    "server-" = { what = "metrics of its server", why = "the server is down, or the collector cannot read them", like = { metric = local.health_alarms["store-failing"].metric, dimensions = {} } }
+  }
 
   signals = merge(
-    { for node in var.nodes : node => {
-      text       = "Node ${node} has sent no metrics for 10 minutes: its machine, collector or agent is down. See docs/operate/aws-runbooks.md#metrics-have-stopped."
-      metric     = local.node_signal.metric
-      dimensions = local.node_signal.dimensions
-    } },
+    merge([for node in var.nodes : { for prefix, signal in local.node_signals : "${prefix}${node}" => {
+      text       = "Node ${node} has sent no ${signal.what} for 10 minutes: ${signal.why}. See docs/operate/aws-runbooks.md#metrics-have-stopped."
+      metric     = signal.like.metric
+      dimensions = merge({ Node = node }, signal.like.dimensions)
+    } }]...),
     { for source in var.edges ? ["edge"] : [] : source => {
       text       = "No edge has sent metrics for 10 minutes. See docs/operate/aws-runbooks.md#metrics-have-stopped."
       metric     = local.health_alarms["certificate"].metric
-      dimensions = {}
+      dimensions = { Node = source }
     } },
   )
 }
@@ -26,7 +30,7 @@ resource "aws_cloudwatch_metric_alarm" "silent" {
   alarm_description   = each.value.text
   namespace           = "Ursula"
   metric_name         = each.value.metric
-  dimensions          = merge({ Cluster = var.name, Node = each.key }, each.value.dimensions)
+  dimensions          = merge({ Cluster = var.name }, each.value.dimensions)
   statistic           = "SampleCount"
   comparison_operator = "LessThanThreshold"
   threshold           = 1

@@ -141,3 +141,28 @@ run "receiver_of_the_nodes" {
     error_message = "An edge does not start with otlp-metrics and no endpoint."
   }
 }
+
+run "policy_and_collector" {
+  command = plan
+
+  variables {
+    settings  = { "policy" = "s3://test-bucket/deploy/files/policy.toml", "trusted-scrapers" = "10.42.0.7" }
+    collector = { config = "{}", policy = "{}" }
+  }
+  assert {
+    condition     = local.settings["trusted-scrapers"] == "127.0.0.1,10.42.0.7"
+    error_message = "The collector reads the metrics, whatever the policy says."
+  }
+}
+
+run "policy_without_a_collector" {
+  command = plan
+
+  variables {
+    settings = { "policy" = "s3://test-bucket/deploy/files/policy.toml" }
+  }
+  assert {
+    condition     = !contains(keys(local.settings), "trusted-scrapers")
+    error_message = "Nothing is opened that nobody needs."
+  }
+}

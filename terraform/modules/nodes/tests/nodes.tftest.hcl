@@ -55,6 +55,18 @@ run "one_machine_for_each_name" {
   }
 }
 
+run "policy" {
+  command = plan
+
+  variables {
+    settings = { "policy" = "s3://test-bucket/deploy/files/policy.toml" }
+  }
+  assert {
+    condition     = local.scrapers["trusted-scrapers"] == "127.0.0.1" && !contains(keys(output.settings), "trusted-scrapers")
+    error_message = "The machine's collector reads the metrics, whatever the policy says. Edges decide for themselves."
+  }
+}
+
 run "built_program" {
   command = plan
 

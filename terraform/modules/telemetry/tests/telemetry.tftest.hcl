@@ -55,8 +55,17 @@ run "store_and_certificates" {
     error_message = "The certificate that expires first counts."
   }
   assert {
-    condition     = join(" ", [for source, alarm in aws_cloudwatch_metric_alarm.silent : source if alarm.treat_missing_data == "breaching" && contains(local.metrics, alarm.metric_name)]) == "a b c edge"
-    error_message = "Missing metrics raise one alarm for each source."
+    condition     = join(" ", [for source, alarm in aws_cloudwatch_metric_alarm.silent : source if alarm.treat_missing_data == "breaching" && contains(local.metrics, alarm.metric_name)]) == "a b c edge server-a server-b server-c"
+    error_message = "Missing metrics raise one alarm for each source that is scraped."
+  }
+  assert {
+    condition = alltrue([for silent, watched in {
+      "b"        = aws_cloudwatch_metric_alarm.node["agent-b"]
+      "disk-b"   = aws_cloudwatch_metric_alarm.node["disk-b"]
+      "server-b" = aws_cloudwatch_metric_alarm.health["store-failing-b"]
+      "edge"     = aws_cloudwatch_metric_alarm.health["certificate-edge"]
+    } : aws_cloudwatch_metric_alarm.silent[silent].metric_name == watched.metric_name && aws_cloudwatch_metric_alarm.silent[silent].dimensions == watched.dimensions])
+    error_message = "The alarm for a source's silence watches the same series as another of its alarms."
   }
   assert {
     condition     = aws_cloudwatch_metric_alarm.silent["a"].metric_name == "ursula_agent_alarm"
@@ -120,7 +129,7 @@ run "elsewhere" {
     error_message = "The metrics of edges go to both, and their traces to the receiver."
   }
   assert {
-    condition     = length(aws_cloudwatch_metric_alarm.silent) == 4 && aws_cloudwatch_metric_alarm.silent["a"].metric_name == "ursula_agent_alarm"
+    condition     = length(aws_cloudwatch_metric_alarm.silent) == 3 * 3 + 1 && aws_cloudwatch_metric_alarm.silent["a"].metric_name == "ursula_agent_alarm"
     error_message = "The alarms are the same as without a receiver."
   }
 }
