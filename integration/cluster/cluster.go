@@ -36,6 +36,7 @@ type Config struct {
 	EdgeArgs       []string                // further flags of every "ursula edge"
 	Binary         string                  // for the nodes' first start; "" means the one under test
 	Own            func(node int) []string // returns further flags for one node; may be nil
+	Host           func(node int) string   // returns the loopback address of one node's public port; may be nil
 	S3             *s3server.Server        // hosts a new object store; if nil, cold objects stay on the nodes' disks
 	Seed           uint64                  // for network delays and losses
 	DiskBytes      int64                   // size of each node's own disk; 0 leaves them on the shared one
@@ -202,8 +203,11 @@ func (c *Cluster) start(t testing.TB, id int, flags []string) *Node {
 	if config.InitialMembers != 1 || id != 1 {
 		first = args
 	}
-	server := harness.Launch(t, harness.Config{Dir: filepath.Join(disk, "data"), Args: first, Env: env, Binary: config.Binary})
-	return &Node{Server: server, ID: id, t: t, network: c.Network, disk: disk, args: args}
+	server := harness.Config{Dir: filepath.Join(disk, "data"), Args: first, Env: env, Binary: config.Binary}
+	if config.Host != nil {
+		server.Host = config.Host(id)
+	}
+	return &Node{Server: harness.Launch(t, server), ID: id, t: t, network: c.Network, disk: disk, args: args}
 }
 
 // LaunchEdge starts an edge with further flags of "ursula edge", and does not wait for it. The edge gets the

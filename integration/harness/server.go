@@ -41,6 +41,7 @@ var ErrExited = errors.New("the server exited before it was ready")
 // Config says how to start a server. The zero value is the default engine on a temporary directory.
 type Config struct {
 	Engine string   // raft-wal, raft-memory or memory; "" leaves the default
+	Host   string   // loopback address of the public port; "" is 127.0.0.1
 	Dir    string   // data directory; "" takes a temporary one
 	Args   []string // further flags of "ursula serve"
 	Env    []string // further environment, NAME=value
@@ -78,7 +79,8 @@ func Launch(t testing.TB, config Config) *Server {
 	if config.Dir == "" {
 		config.Dir = t.TempDir()
 	}
-	s := &Server{t: t, config: config, listen: Address(t, "127.0.0.1"), admin: Address(t, "127.0.0.1"), output: newOutput(t, "the server")}
+	listen := Address(t, cmp.Or(config.Host, "127.0.0.1"))
+	s := &Server{t: t, config: config, listen: listen, admin: Address(t, "127.0.0.1"), output: newOutput(t, "the server")}
 	t.Cleanup(func() {
 		if s.process != nil {
 			s.Kill()
