@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	guarded "ursula/integration/credentials"
+	"ursula/integration/front"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -36,7 +37,7 @@ func TestExamples(t *testing.T) {
 	server := harness.Start(t, harness.Config{Args: append(keys.Flags(), "--trusted-proxies", "127.0.0.0/8")})
 	for _, example := range examples() {
 		t.Run(example.name, func(t *testing.T) {
-			proxy := example.start(t, harness.Address(t, "127.0.0.1"), strings.TrimPrefix(server.URL(), "http://"))
+			proxy := example.start(t, harness.Address(t, "127.0.0.1"), front.Single(server))
 			backend := newVisitor(t, true)
 			backend.bearer = keys.Token
 			signedURLs(backend, keys, proxy+"/"+example.name+"-private", false)

@@ -1,7 +1,7 @@
 // Package cdn proves that shared caches before the server collapse equal reads, and never give
 // a client what it may not have: bytes of a stream together with those of its successor, or
 // what another client's credential permits. The caches are Varnish and nginx as docs/operate/cdn.md
-// configures them.
+// configures them. It also tests the proxies of docs/operate/proxies.md, with healthy and with failing nodes.
 package cdn
 
 import (
@@ -32,11 +32,11 @@ func TestCaches(t *testing.T) {
 		"brief":   harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "1s"}}).URL(),
 		"guarded": harness.Start(t, harness.Config{Args: flags}).URL(),
 	}
-	for name, cache := range map[string]func(t testing.TB, listen string, servers ...string) string{"varnish": front.Varnish, "nginx": front.CachingNginx} {
+	for name, cache := range map[string]func(t testing.TB, listen string, servers ...front.Server) string{"varnish": front.Varnish, "nginx": front.CachingNginx} {
 		t.Run(name, func(t *testing.T) {
 			o := newOrigin(t, servers)
 			s := &site{
-				cache: cache(t, harness.Address(t, "127.0.0.1"), o.address), origin: o, token: token,
+				cache: cache(t, harness.Address(t, "127.0.0.1"), front.Server{Address: o.address}), origin: o, token: token,
 				open: wire.New(servers["open"]), brief: wire.New(servers["brief"]), guarded: wire.New(servers["guarded"]),
 			}
 			t.Run("equal reads", s.equalReads)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/integration/front"
 	"ursula/integration/harness"
 )
 
@@ -16,8 +17,8 @@ func TestCheck(t *testing.T) {
 	for _, example := range examples() {
 		t.Run(example.name, func(t *testing.T) {
 			harness.Parallel(t)
-			server := harness.Start(t, harness.Config{}).URL()
-			proxy, err := url.Parse(example.start(t, harness.Address(t, "127.0.0.1"), strings.TrimPrefix(server, "http://")))
+			server := harness.Start(t, harness.Config{})
+			proxy, err := url.Parse(example.start(t, harness.Address(t, "127.0.0.1"), front.Single(server)))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"ursula/integration/front"
 	"ursula/integration/harness"
 	"ursula/integration/wire"
 )
@@ -17,17 +18,17 @@ import (
 // one back would keep the test waiting.
 func TestProxiesPassCompressedEventsAtOnce(t *testing.T) {
 	harness.Parallel(t)
-	server := harness.Start(t, harness.Config{Args: []string{"--compress-sse"}}).URL()
+	server := harness.Start(t, harness.Config{Args: []string{"--compress-sse"}})
 	for _, proxy := range examples() {
 		t.Run(proxy.name, func(t *testing.T) {
-			front := proxy.start(t, harness.Address(t, "127.0.0.1"), strings.TrimPrefix(server, "http://"))
+			root := proxy.start(t, harness.Address(t, "127.0.0.1"), front.Single(server))
 			for _, http2 := range []bool{false, true} {
 				v, path := newVisitor(t, http2), fmt.Sprint(wire.Root, proxy.name, http2)
-				v.expect(http.StatusCreated, http.MethodPut, server+path, "[]")
-				events := v.compressedEvents(front + path + "?offset=-1&live=sse")
+				v.expect(http.StatusCreated, http.MethodPut, server.URL()+path, "[]")
+				events := v.compressedEvents(root + path + "?offset=-1&live=sse")
 				for i, size := range []int{1, 1, 5000, 1, 1} {
 					message := fmt.Sprintf(`"%s"`, strings.Repeat(fmt.Sprint(i), size))
-					v.expect(http.StatusNoContent, http.MethodPost, server+path, message)
+					v.expect(http.StatusNoContent, http.MethodPost, server.URL()+path, message)
 					for line := ""; line != "data:["+message+"]\n"; {
 						var err error
 						if line, err = events.ReadString('\n'); err != nil {
@@ -35,7 +36,7 @@ func TestProxiesPassCompressedEventsAtOnce(t *testing.T) {
 						}
 					}
 				}
-				v.expect(http.StatusNoContent, http.MethodPost, server+path, "", wire.Closing())
+				v.expect(http.StatusNoContent, http.MethodPost, server.URL()+path, "", wire.Closing())
 				if rest, err := io.ReadAll(events); err != nil || !strings.Contains(string(rest), "streamClosed") {
 					t.Errorf("the end: %q, %v", rest, err)
 				}

@@ -13,17 +13,18 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestForwarding checks each proxy of the manual against the table "Behind a proxy" of docs/operate/run.md.
+// TestForwarding checks each proxy of the manual against the table "What a proxy must do" of docs/operate/proxies.md.
 func TestForwarding(t *testing.T) {
 	t.Parallel()
-	behindTLS := example{"nginx and varnish", func(t testing.TB, listen string, servers ...string) string {
-		return front.Rules{}.Nginx(t, listen, strings.TrimPrefix(front.Varnish(t, harness.Address(t, "127.0.0.1"), servers...), "http://"))
+	behindTLS := example{"nginx and varnish", func(t testing.TB, listen string, servers ...front.Server) string {
+		cache := front.Varnish(t, harness.Address(t, "127.0.0.1"), servers...)
+		return front.Rules{}.Nginx(t, listen, front.Server{Address: strings.TrimPrefix(cache, "http://")})
 	}}
 	for _, example := range append(examples(), behindTLS) {
 		t.Run(example.name, func(t *testing.T) {
 			harness.Parallel(t)
-			server := harness.Start(t, harness.Config{Args: []string{"--trusted-proxies", "127.0.0.1", "--max-waiters", "4"}}).URL()
-			root := example.start(t, harness.Address(t, "127.0.0.1"), strings.TrimPrefix(server, "http://"))
+			server := harness.Start(t, harness.Config{Args: []string{"--trusted-proxies", "127.0.0.1", "--max-waiters", "4"}})
+			root := example.start(t, harness.Address(t, "127.0.0.1"), front.Single(server))
 			for _, http2 := range []bool{false, true} {
 				v := newVisitor(t, http2)
 				keepsLinks(v, root, example.name != "varnish")
@@ -59,8 +60,10 @@ func keepsLinks(v visitor, proxy string, setsScheme bool) {
 // keepsPaths sends names that are invalid, unless a proxy cleans them, and one that changes if it is decoded twice.
 func keepsPaths(v visitor, proxy string) {
 	for _, name := range []string{"a//b", "a/./b", "a/x/../b", "a/%2e%2e/b"} {
-		if reply := v.expect(http.StatusBadRequest, "PUT", proxy+wire.Root+name, ""); !isFromServer(reply) {
-			v.t.Errorf("%s: %v", name, reply)
+		for _, method := range []string{"PUT", "POST"} { // appends take another route through some proxies
+			if reply := v.expect(http.StatusBadRequest, method, proxy+wire.Root+name, "1"); !isFromServer(reply) {
+				v.t.Errorf("%s %s: %v", method, name, reply)
+			}
 		}
 	}
 	url := proxy + wire.Root + "a%2541%3F%20+b"

@@ -32,8 +32,9 @@ func TestRules(t *testing.T) {
 		for _, example := range []example{{"nginx", rules.Nginx}, {"haproxy", rules.HAProxy}} {
 			t.Run(list+"/"+example.name, func(t *testing.T) {
 				harness.Parallel(t)
-				server := harness.Start(t, harness.Config{Args: []string{"--console", "public"}}).URL()
-				g := gate{newVisitor(t, false), example.start(t, harness.Address(t, "127.0.0.1"), strings.TrimPrefix(server, "http://"))}
+				process := harness.Start(t, harness.Config{Args: []string{"--console", "public"}})
+				server := process.URL()
+				g := gate{newVisitor(t, false), example.start(t, harness.Address(t, "127.0.0.1"), front.Single(process))}
 				for _, bucket := range []string{"/internal", "/public"} {
 					g.expect(http.StatusCreated, "PUT", server+bucket, "")
 				}

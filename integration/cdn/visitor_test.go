@@ -14,7 +14,7 @@ import (
 // example is a proxy as the manual configures it.
 type example struct {
 	name  string
-	start func(t testing.TB, listen string, servers ...string) string
+	start func(t testing.TB, listen string, servers ...front.Server) string
 }
 
 func examples() []example {

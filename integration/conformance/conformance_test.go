@@ -58,7 +58,7 @@ func TestSuiteBehindACache(t *testing.T) {
 	harness.ParallelBusy(t)
 	cache := harness.Address(t, "127.0.0.1")
 	server := harness.Start(t, harness.Config{Engine: "memory", Args: append(ServeFlags(), "--public-url", "http://"+cache)})
-	RunQuick(t, front.Varnish(t, cache, strings.TrimPrefix(server.URL(), "http://")))
+	RunQuick(t, front.Varnish(t, cache, front.Single(server)))
 }
 
 // TestSuiteInABucket runs the suite at a bucket's short URLs, which have no subscriptions.

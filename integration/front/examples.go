@@ -5,11 +5,25 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"ursula/integration/harness"
 )
+
+// Server is what a proxy of the manual forwards to.
+type Server struct {
+	Address string
+	// HealthPort serves /readyz on the host of Address. It is the same for all servers of a proxy. If it is empty,
+	// the proxy gets no health checks, as in front of a cache.
+	HealthPort string
+}
+
+// Single describes the only server of a proxy. Its admin port answers the health checks.
+func Single(s *harness.Server) Server {
+	return Server{strings.TrimPrefix(s.URL(), "http://"), s.AdminURL()[strings.LastIndex(s.AdminURL(), ":")+1:]}
+}
 
 // Rules selects the manual's examples that block paths, by their first words. The zero value blocks nothing.
 type Rules struct{ nginx, haproxy string }
@@ -20,37 +34,61 @@ func DenyList() Rules { return Rules{"if ($uri ~", "http-request deny if"} }
 // AllowList admits only the bucket "public", and the streams below "public/".
 func AllowList() Rules { return Rules{"if ($request_uri !~", "http-request deny unless"} }
 
-// Nginx starts nginx with the manual's example and the rules, in front of the servers at some addresses.
-func (r Rules) Nginx(t testing.TB, listen string, servers ...string) string {
+// Nginx starts nginx with the manual's example and the rules, in front of some servers.
+func (r Rules) Nginx(t testing.TB, listen string, servers ...Server) string {
 	pem := pem(t)
 	return "https://" + nginx(t, listen, adapt(t, balancing(t, "upstream ursula", servers), map[string]string{
 		"listen 443":             optional(t, r.nginx) + "listen " + listen,
 		"/etc/nginx/streams.pem": pem, "/etc/nginx/streams.key": pem,
+		"127.0.0.1:4442": harness.Address(t, "127.0.0.1"), "/var/cache/nginx-ursula": t.TempDir(),
 	}))
 }
 
 // HAProxy does the same with HAProxy.
-func (r Rules) HAProxy(t testing.TB, listen string, servers ...string) string {
-	config := adapt(t, balancing(t, "global\n", servers), map[string]string{
-		"bind :443": "bind " + listen, "/etc/haproxy/streams.pem": pem(t),
-	})
-	return "https://" + run(t, listen, find(t, "haproxy"), "-db", "-f", write(t, config+optional(t, r.haproxy)))
+func (r Rules) HAProxy(t testing.TB, listen string, servers ...Server) string {
+	return "https://" + r.runHAProxy(t, listen, servers, map[string]string{"bind :443": "bind " + listen, "/etc/haproxy/streams.pem": pem(t)})
 }
 
-// plainHAProxy starts the manual's HAProxy without TLS, and returns its address.
-func plainHAProxy(t testing.TB, servers []string) string {
-	listen := harness.Address(t, "127.0.0.1")
-	config := adapt(t, balancing(t, "global\n", servers), map[string]string{":443 ssl crt /etc/haproxy/streams.pem alpn h2,http/1.1": listen})
+func (r Rules) runHAProxy(t testing.TB, listen string, servers []Server, changes map[string]string) string {
+	changes["abns@ursula"] = "abns@" + listen // all processes of a host share these names
+	config := adapt(t, balancing(t, "global\n", servers), changes) + optional(t, r.haproxy)
 	return run(t, listen, find(t, "haproxy"), "-db", "-f", write(t, config))
 }
 
-// balancing returns an example whose three nodes are the servers, repeated if there are fewer.
-func balancing(t testing.TB, beginning string, servers []string) string {
-	changes := map[string]string{}
-	for i := range 3 {
-		changes[fmt.Sprintf("10.0.0.%d:4437", i+1)] = servers[i%len(servers)]
+// origin returns the address to which a cache forwards: the only server, or else the manual's HAProxy without TLS.
+func origin(t testing.TB, servers []Server) string {
+	if len(servers) == 1 {
+		return servers[0].Address
 	}
-	return adapt(t, Example(t, beginning), changes)
+	listen := harness.Address(t, "127.0.0.1")
+	return Rules{}.runHAProxy(t, listen, servers, map[string]string{":443 ssl crt /etc/haproxy/streams.pem alpn h2,http/1.1": listen})
+}
+
+// balancing returns an example whose three nodes are the servers, repeated if there are fewer.
+func balancing(t testing.TB, beginning string, servers []Server) string {
+	config, healthPort := Example(t, beginning), servers[0].HealthPort
+	if healthPort == "" {
+		config = withoutChecks(config)
+		healthPort = "1" // what is left of the checks must parse, but is not used
+	}
+	// One pass, because a test's own addresses may contain the manual's ports.
+	changes := []string{"port 4440", "port " + healthPort}
+	for i := range 3 {
+		node, address := fmt.Sprint("10.0.0.", i+1), servers[i%len(servers)].Address
+		host, _, _ := strings.Cut(address, ":")
+		changes = append(changes, node+":4437", address, node+":4440", host+":"+healthPort)
+	}
+	config = strings.NewReplacer(changes...).Replace(config)
+	if strings.Contains(config, "10.0.0.") {
+		t.Fatalf("front: an address of the manual is left in\n%s", config)
+	}
+	return config
+}
+
+// withoutChecks removes the health checks from an example, as the manual describes.
+func withoutChecks(config string) string {
+	config = regexp.MustCompile(`(?m)^\s*(auth_request|default-server|health_).*$`).ReplaceAllString(config, "")
+	return strings.ReplaceAll(config, "http://$ursula", "http://ursula")
 }
 
 func optional(t testing.TB, beginning string) string {
@@ -68,9 +106,9 @@ func TokenNginx(t testing.TB, listen, server, token string) string {
 }
 
 // ExampleCaddy starts Caddy with the manual's example. It gets a certificate from the test, so it asks no authority for one.
-func ExampleCaddy(t testing.TB, listen string, servers ...string) string {
+func ExampleCaddy(t testing.TB, listen string, servers ...Server) string {
 	host, port, _ := strings.Cut(listen, ":")
-	site := adapt(t, balancing(t, "streams.example.com {", servers), map[string]string{
+	site := adapt(t, balancing(t, "(nodes) {", servers), map[string]string{
 		"streams.example.com {": fmt.Sprintf("https://:%s {\nbind %s\ntls %[3]s %[3]s", port, host, pem(t)),
 	})
 	const global = "{\nadmin off\nauto_https off\nservers {\nprotocols h1 h2\n}\n}\n" // no HTTP/3: the UDP port is not reserved
@@ -102,23 +140,18 @@ func Example(t testing.TB, beginning string) string {
 	return found[0]
 }
 
-// Varnish starts Varnish with the configuration in infra/cdn, in front of the servers at some addresses.
-func Varnish(t testing.TB, listen string, servers ...string) string {
-	server := servers[0]
-	if len(servers) > 1 {
-		server = plainHAProxy(t, servers)
-	}
-	host, port, _ := strings.Cut(server, ":")
+// Varnish starts Varnish with the configuration in infra/cdn, in front of some servers.
+func Varnish(t testing.TB, listen string, servers ...Server) string {
+	host, port, _ := strings.Cut(origin(t, servers), ":")
 	config := write(t, recommended(t, "varnish.vcl", map[string]string{"127.0.0.1": host, "4437": port}))
 	command := []string{find(t, "varnishd"), "-F", "-j", "none", "-n", filepath.Dir(config), "-a", listen, "-f", config, "-s", "malloc,64m"}
 	return "http://" + run(t, listen, append(command, strings.Fields(Example(t, "-p timeout_idle"))...)...)
 }
 
 // CachingNginx starts nginx with the configuration in infra/cdn.
-func CachingNginx(t testing.TB, listen string, servers ...string) string {
-	const options = " max_fails=0;"
+func CachingNginx(t testing.TB, listen string, servers ...Server) string {
 	return "http://" + nginx(t, listen, recommended(t, "nginx.conf", map[string]string{
-		"listen 80": "listen " + listen, "127.0.0.1:4437" + options: strings.Join(servers, options+" server ") + options, "/var/cache/nginx": t.TempDir(),
+		"listen 80": "listen " + listen, "127.0.0.1:4437": origin(t, servers), "/var/cache/nginx": t.TempDir(),
 	}))
 }
 
