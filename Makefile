@@ -11,8 +11,14 @@ export CGO_ENABLED := 0
 BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false
 export GOFLAGS := $(filter-out $(BUILD_FLAGS),$(shell go env GOFLAGS 2>/dev/null)) $(BUILD_FLAGS)
 
-BINARY := $(CURDIR)/bin/ursula
-export URSULA_TEST_S3_SERVER := $(CURDIR)/bin/versitygw
+# The checkout's path may contain spaces, at which make and the shell would split it. So paths are relative, and a recipe
+# that needs an absolute one gets it quoted.
+quoted = '$(subst ','\'',$(1))'
+absolute = $(call quoted,$(abspath $(1)))
+
+BINARY := bin/ursula
+S3_SERVER := bin/versitygw
+export URSULA_TEST_S3_SERVER := $(abspath $(S3_SERVER))
 SDK := edge/sdk
 NODE_DIRS := integration/conformance integration/client integration/peer integration/relays $(SDK) docs/examples
 PEER_DIR := integration/peer
@@ -53,10 +59,10 @@ ifndef VERSION
 override VERSION := $(shell bash infra/release/version.sh)
 endif
 LINK_VERSION = -X ursula/cmd/ursula/release.version=$(VERSION)
-DIST := $(CURDIR)/dist
-SDK_ARCHIVE := $(CURDIR)/bin/ursula-sdk-$(VERSION).tgz
+DIST := dist
+SDK_ARCHIVE := bin/ursula-sdk-$(VERSION).tgz
 DIST_ARCHS := amd64 arm64
-DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,$(DIST_ARCHS),$(CURDIR)/bin/linux-$(arch)/$(program)))
+DIST_PROGRAMS := $(foreach program,ursula ursula-lambda,$(foreach arch,$(DIST_ARCHS),bin/linux-$(arch)/$(program)))
 
 # There are four sets of build flags: that of a release; the tag invariants, which compiles our own packages again; and
 # -race and the simulation's overlay, each of which compiles everything again.
@@ -68,7 +74,7 @@ GO := GOGC=400 go
 RACE_FLAGS := -race -tags pebblegozstd
 RACE := CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -vet=off $(RACE_FLAGS) -short -timeout 30m
 UNIT := $(GO) test -vet=off -tags invariants -timeout 30m
-PROVE := URSULA_TEST_BINARY=$(BINARY) go test -vet=off -count=1
+PROVE := URSULA_TEST_BINARY=$(call absolute,$(BINARY)) go test -vet=off -count=1
 
 # This ends a command line of go test. It lists skipped tests, and with CI=true fails if it does not expect one of them.
 REPORT := -json | go run ./integration/report
@@ -85,8 +91,9 @@ PREFIX ?= $(shell [ -w /usr/local/bin ] && echo /usr/local || echo "$$HOME/.loca
 
 .PHONY: install
 install: ## build, and install ursula in PREFIX/bin: /usr/local if that is writable, otherwise ~/.local
-	$(GO) build -buildvcs=false -ldflags '-w $(LINK_VERSION)' -o '$(DESTDIR)$(PREFIX)/bin/ursula' ./cmd/ursula
-	@[[ -n '$(DESTDIR)' || :$$PATH: == *:'$(PREFIX)/bin':* ]] || echo 'Add $(PREFIX)/bin to your PATH to run ursula.'
+	$(GO) build -buildvcs=false -ldflags '-w $(LINK_VERSION)' -o $(call quoted,$(DESTDIR)$(PREFIX)/bin/ursula) ./cmd/ursula
+	@[[ -n $(call quoted,$(DESTDIR)) || :$$PATH: == *:$(call quoted,$(PREFIX)/bin):* ]] || \
+	    echo $(call quoted,Add $(PREFIX)/bin to your PATH to run ursula.)
 
 .PHONY: run
 run: build ## build, then serve on 127.0.0.1:4437 with the data in ./data
@@ -94,7 +101,7 @@ run: build ## build, then serve on 127.0.0.1:4437 with the data in ./data
 
 .PHONY: cluster
 cluster: build ## build, then run a cluster of three nodes, or of NODES, and print what to try
-	exec integration/playground.sh $(BINARY) $(NODES)
+	exec integration/playground.sh $(call absolute,$(BINARY)) $(NODES)
 
 .PHONY: example-agent example-inbox example-job example-text
 example-agent: build docs/examples/node_modules/.package-lock.json ## watch an agent's runs through a deploy, a kill, retries and stops
@@ -114,9 +121,9 @@ NPM := $(shell command -v npm)
 .PHONY: dist
 dist: export SOURCE_DATE_EPOCH ?= $(shell bash infra/release/version.sh --time)
 dist: $(DIST_PROGRAMS) $(if $(NPM),sdk) ## build the files of a release in ./dist: programs, images, .deb, the Lambda function, the chart, the SDK, SBOMs, checksums
-	rm -rf $(DIST) && mkdir -p $(DIST)
-	$(if $(NPM),cp $(SDK_ARCHIVE) $(DIST),@echo 'warning: dist will lack the SDK, because npm is not on the PATH' >&2)
-	go -C infra/release run . $(DIST) $(VERSION) $(DIST_PROGRAMS)
+	rm -rf $(call quoted,$(DIST)) && mkdir -p $(call quoted,$(DIST))
+	$(if $(NPM),cp $(SDK_ARCHIVE) $(call quoted,$(DIST)),@echo 'warning: dist will lack the SDK, because npm is not on the PATH' >&2)
+	go -C infra/release run . $(call absolute,$(DIST)) $(VERSION) $(foreach program,$(DIST_PROGRAMS),$(call absolute,$(program)))
 
 .PHONY: manifests
 manifests: ## copy the number of the release into the chart and the SDK, and regenerate ./package.json
@@ -124,7 +131,7 @@ manifests: ## copy the number of the release into the chart and the SDK, and reg
 
 # Without the tag, the library of AWS adds a protocol of older runtimes: 7 MB.
 .PHONY: $(DIST_PROGRAMS)
-$(DIST_PROGRAMS): $(CURDIR)/bin/linux-%:
+$(DIST_PROGRAMS): bin/linux-%:
 	GOOS=linux GOARCH=$(*D) $(GO) build -buildvcs=false -tags lambda.norpc -ldflags '-s -w $(LINK_VERSION)' -o $@ ./cmd/$(*F)
 
 .PHONY: check
@@ -199,12 +206,12 @@ $(E2E:%=test-%): test-%: e2e-tools
 
 .PHONY: test-recovery
 test-recovery: build s3-server ## simulate restores, recoveries and operators' mistakes
-	URSULA_TEST_BINARY=$(BINARY) $(EXACT) -timeout 30m ./integration/recovery $(REPORT)
+	URSULA_TEST_BINARY=$(call absolute,$(BINARY)) $(EXACT) -timeout 30m ./integration/recovery $(REPORT)
 
 .PHONY: test-e2e-race
 test-e2e-race: s3-server
 	CGO_ENABLED=1 $(GO) build $(RACE_FLAGS) -ldflags -w -o $(BINARY)-race ./cmd/ursula
-	URSULA_TEST_BINARY=$(BINARY)-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments $(REPORT)
+	URSULA_TEST_BINARY=$(call absolute,$(BINARY))-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments $(REPORT)
 
 .PHONY: e2e-tools
 e2e-tools: build s3-server helm-tools node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json)
@@ -217,7 +224,7 @@ test-monitoring: ## check dashboards and alert rules against the exported metric
 test-dist: system-packages $(SDK)/dist/index.js ## build the files of a release twice, compare them, and install from them
 	go test -vet=off -count=1 -timeout 30m ./integration/dist $(REPORT)
 
-TERRAFORM_TOOLS := PATH="$(CURDIR)/bin/terraform/cli/bin:$(CURDIR)/bin/terraform/tools/bin:$$PATH"
+TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
 
 .PHONY: test-terraform test-modules test-production
 test-terraform: test-modules test-production ## apply and change the Terraform modules with the real providers, against moto, and run what they deploy
@@ -259,7 +266,7 @@ STRESS_SECONDS ?= 600
 
 .PHONY: stress
 stress: build s3-server ## repeat the tests that are new or changed since STRESS_BASE under CPU load (CONTRIBUTING.md)
-	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(BINARY) E2E='$(E2E)' \
+	@$(TERRAFORM_TOOLS) URSULA_TEST_BINARY=$(call absolute,$(BINARY)) E2E='$(E2E)' \
 	    STRESS_COUNT=$(STRESS_COUNT) STRESS_SECONDS=$(STRESS_SECONDS) integration/stress.sh
 
 CHAOS_TIME ?= 20s
@@ -372,7 +379,7 @@ UNUSED_CLIENTS := github.com/aws/aws-sdk-go-v2/service/iam github.com/Azure gith
 .PHONY: s3-server
 s3-server: ## build the pinned S3 server of the tests
 	@$(GO) -C integration/s3server/versitygw build -buildvcs=false -ldflags -w $(UNUSED_CLIENTS:%='-gcflags=%/...=-N -l -dwarf=false') \
-	    -o $(URSULA_TEST_S3_SERVER) github.com/versity/versitygw/cmd/versitygw
+	    -o $(call absolute,$(S3_SERVER)) github.com/versity/versitygw/cmd/versitygw
 
 .PHONY: basic-modules
 basic-modules: $(patsubst %,integration/%/node_modules/.package-lock.json,conformance client) $(SDK)/dist/index.js $(PYTHON_DIR)/.installed
@@ -391,7 +398,7 @@ node-modules: $(NODE_DIRS:%=%/node_modules/.package-lock.json) ## install the pi
 sdk: $(SDK)/dist/index.js ## pack the TypeScript SDK into bin/
 	rm -rf bin/sdk && mkdir -p bin/sdk
 	cp -R $(addprefix $(SDK)/,dist package.json README.md LICENSE) bin/sdk && chmod -R u=rwX,go=rX bin/sdk
-	cd bin/sdk && npm pkg set version=$(VERSION) && mv "$$(npm pack --ignore-scripts --loglevel error)" $(SDK_ARCHIVE)
+	cd bin/sdk && npm pkg set version=$(VERSION) && mv "$$(npm pack --ignore-scripts --loglevel error)" $(call absolute,$(SDK_ARCHIVE))
 	rm -rf bin/sdk
 
 $(SDK)/dist/index.js: $(wildcard $(SDK)/src/*.*ts $(SDK)/src/*/*.ts) $(SDK)/tsconfig.json $(SDK)/node_modules/.package-lock.json

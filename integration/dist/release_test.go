@@ -25,7 +25,7 @@ const (
 
 // TestRelease is one test, because all of it needs the same minutes of building.
 func TestRelease(t *testing.T) {
-	dist, again := build(t), build(t)
+	dist, again := build(t, copyTree(t)), build(t, belowSpace(t, copyTree(t)))
 	t.Run("is the same in another folder", func(t *testing.T) {
 		run(t, "diff", "--recursive", dist, again)
 	})
@@ -61,7 +61,7 @@ func file(dist, arch, suffix string) string {
 }
 
 func TestMakeInstall(t *testing.T) {
-	tree, prefix := copyTree(t), t.TempDir()
+	tree, prefix := belowSpace(t, copyTree(t)), filepath.Join(t.TempDir(), "my team's programs")
 	run(t, "make", "--directory", tree, "install", "PREFIX="+prefix, "VERSION="+version)
 	if err := os.RemoveAll(tree); err != nil {
 		t.Fatal(err)
@@ -70,9 +70,8 @@ func TestMakeInstall(t *testing.T) {
 }
 
 // build runs make dist in a copy of the working tree, and returns the folder that it fills.
-func build(t *testing.T) string {
+func build(t *testing.T, tree string) string {
 	t.Helper()
-	tree := copyTree(t)
 	shell(t, tree, `ln -s "$1" edge/sdk/node_modules`, sdkModules(t))
 	commit(t, tree, epoch)
 	args := []string{"--directory", tree, "dist", "VERSION=" + version, "--old-file", "edge/sdk/node_modules/.package-lock.json"}
@@ -98,6 +97,23 @@ func copyTree(t *testing.T) string {
 		git -C "$0" ls-files -z --cached --others --exclude-standard |
 		    tar --create --directory "$0" --null --files-from - --ignore-failed-read | tar --extract --directory "$1"`, root, tree)
 	return tree
+}
+
+// belowSpace moves a tree to a path with a space and a quote. The test fails if the folder that the path names up to the
+// space is gone at its end.
+func belowSpace(t *testing.T, tree string) string {
+	t.Helper()
+	parent := t.TempDir()
+	moved, bystander := filepath.Join(parent, "My team's projects"), filepath.Join(parent, "My")
+	if err := errors.Join(os.Rename(tree, moved), os.Mkdir(bystander, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if _, err := os.Stat(bystander); err != nil {
+			t.Errorf("a folder outside the checkout was deleted: %v", err)
+		}
+	})
+	return moved
 }
 
 func serves(t *testing.T, program string) {
