@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # stages.sh LANE... [-- LANE...]... runs make targets, all of them even if one fails, and ends with
-# the skipped tests, a table of results and the output of the failed tests. A lane is a list of targets
+# the skipped tests, those that have become slow, a table of results and the failed tests' output. A lane is a list of targets
 # that run in order. Lanes run side by side; "--" waits for those before it. A lane that begins with "idle:"
 # gets only the CPU time that the others leave. EPILOGUE is printed last.
 set -uo pipefail
@@ -30,8 +30,9 @@ run() {
     local verdict=ok TIMEFORMAT='%0R %0U %0S' wall user system
     { time "${@:2}" "${MAKE:-make}" --no-print-directory "$1" >"$logs/$1" 2>&1; } 2>"$logs/$1.time" || verdict=FAILED
     read -r wall user system <"$logs/$1.time"
-    printf '\n== %s\n%s\n' "$1" "$(grep -av $'^SKIP\t' "$logs/$1")"
+    printf '\n== %s\n%s\n' "$1" "$(grep -avE $'^(SKIP|SLOW)\t' "$logs/$1")"
     grep -a $'^SKIP\t' "$logs/$1" >"$logs/$1.skipped"
+    grep -a $'^SLOW\t' "$logs/$1" >"$logs/$1.slow"
     printf '%-18s %-6s %4d s, CPU %4d s\n' "$1" "$verdict" "$wall" $((user + system)) >>"$logs/summary"
     if [[ $verdict != ok ]]; then
         printf '\n== %s failed\n%s\n' "$1" "$(complaints "$logs/$1")" >>"$logs/failures"
@@ -63,6 +64,9 @@ wait
 
 printf '\n== summary\n'
 sort "$logs"/*.skipped | awk -F '\t' '$2 != reason { print "skipped: " (reason = $2) } { print "    " $3, $4 }'
+awk -F '\t' '
+    NR == 1 { print "slow: unless the machine was busy, speed these up or add them to integration/slow-tests.txt" }
+    { print "    " $2, $3, $4 }' "$logs"/*.slow
 cat "$logs/summary"
 passed=$(grep -c ' ok ' "$logs/summary")
 if ((passed != stages)); then

@@ -1,5 +1,6 @@
 // Command report reads the output of go test -json, and prints what go test prints without that flag: the verdicts of packages,
 // and the messages of tests that failed. It adds a line for each skipped test, and the slowest tests.
+// With -quick DURATION, it instead names each test that took longer, which is no failure.
 //
 // It fails if a package failed or none was tested. With CI=true, it also fails if a test was skipped unexpectedly.
 package main
@@ -8,6 +9,7 @@ import (
 	"bufio"
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -19,8 +21,11 @@ import (
 )
 
 func main() {
+	o := options{strict: os.Getenv("CI") == "true"}
+	flag.DurationVar(&o.quick, "quick", 0, "name the tests that take longer than this")
+	flag.Parse()
 	start := time.Now()
-	if summarize(os.Stdin, os.Stdout, os.Getenv("CI") == "true") {
+	if summarize(os.Stdin, os.Stdout, o) {
 		return
 	}
 	// Round(0) strips the monotonic reading, which does not count a suspension.
@@ -49,10 +54,15 @@ type event struct {
 	Elapsed                       float64
 }
 
+type options struct {
+	strict bool          // an unexpected skip is a failure
+	quick  time.Duration // if not 0, all tests are meant to be quicker than this
+}
+
 // report is the state of one run of go test.
 type report struct {
+	options
 	out     io.Writer
-	strict  bool                           // an unexpected skip is a failure
 	output  map[string]map[string][]string // by package and test, until that ends
 	passed  []event
 	results int // packages that have ended
@@ -60,8 +70,8 @@ type report struct {
 }
 
 // summarize reports whether the run was good.
-func summarize(in io.Reader, out io.Writer, strict bool) bool {
-	r := &report{out: out, strict: strict, output: map[string]map[string][]string{}}
+func summarize(in io.Reader, out io.Writer, o options) bool {
+	r := &report{options: o, out: out, output: map[string]map[string][]string{}}
 	lines := bufio.NewReader(in)
 	for {
 		line, err := lines.ReadBytes('\n')
@@ -145,9 +155,18 @@ func (r *report) skipped(e event, output []string) {
 	}
 }
 
+// printSlowest prints the tests that are no longer quick, in lines that stages.sh collects, or else the slowest ones.
 func (r *report) printSlowest() {
 	const shown, leastSeconds = 15, 5
 	slices.SortFunc(r.passed, func(a, b event) int { return cmp.Compare(b.Elapsed, a.Elapsed) })
+	if r.quick > 0 {
+		for _, e := range r.passed {
+			if e.Elapsed > r.quick.Seconds() && !strings.Contains(e.Test, "/") {
+				fmt.Fprintf(r.out, "SLOW\t%s\t%s\t%.0fs\n", e.Package, e.Test, e.Elapsed)
+			}
+		}
+		return
+	}
 	for _, e := range r.passed[:min(len(r.passed), shown)] {
 		if e.Elapsed >= leastSeconds {
 			fmt.Fprintf(r.out, "slow\t%s\t%s\t%.0fs\n", e.Package, e.Test, e.Elapsed)

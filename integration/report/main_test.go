@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestSummaries(t *testing.T) {
@@ -32,8 +33,21 @@ func TestSummaries(t *testing.T) {
 			"    a_test.go:1: needs -make\n    a_test.go:1: no root\nFAIL\tp\nok p\n"},
 	} {
 		var out strings.Builder
-		if good := summarize(strings.NewReader(c.in), &out, c.strict); good != c.good || out.String() != c.want {
+		if good := summarize(strings.NewReader(c.in), &out, options{strict: c.strict}); good != c.good || out.String() != c.want {
 			t.Errorf("%s: good is %t, want %t; printed:\n%s\nwant:\n%s", c.name, good, c.good, &out, c.want)
 		}
+	}
+}
+
+func TestTestsThatAreNoLongerQuickAreNamed(t *testing.T) {
+	const in = `{"Package":"p","Test":"TestQuick","Action":"pass","Elapsed":2.9}
+{"Package":"p","Test":"TestSlow/part","Action":"pass","Elapsed":4}
+{"Package":"p","Test":"TestSlow","Action":"pass","Elapsed":4.2}
+{"Package":"p","Action":"pass","Elapsed":8}
+`
+	var out strings.Builder
+	good := summarize(strings.NewReader(in), &out, options{strict: true, quick: 3 * time.Second})
+	if want := "SLOW\tp\tTestSlow\t4s\n"; !good || out.String() != want {
+		t.Errorf("good is %t and the output %q, want true and %q", good, &out, want)
 	}
 }
