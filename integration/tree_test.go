@@ -10,8 +10,10 @@ import (
 	"go/token"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -24,12 +26,22 @@ type sourceFile struct {
 	imports []string
 }
 
-// sourceTree parses every Go file of the module, whatever its build constraints.
+// sourceTree returns every Go file of the module, whatever its build constraints. Tests share the syntax trees.
 func sourceTree(t *testing.T) []sourceFile {
 	t.Helper()
-	var files []sourceFile
+	files, err := parseTree()
+	if err != nil {
+		t.Fatalf("read the source tree: %v", err)
+	}
+	if len(files) == 0 {
+		t.Fatal("the source tree has no Go files")
+	}
+	return slices.Clone(files)
+}
+
+var parseTree = sync.OnceValues(func() (files []sourceFile, err error) {
 	set := token.NewFileSet()
-	err := filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
+	err = filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
 		switch name := entry.Name(); {
 		case err != nil:
 			return err
@@ -45,14 +57,8 @@ func sourceTree(t *testing.T) []sourceFile {
 		files = append(files, describe(path, syntax))
 		return nil
 	})
-	if err != nil {
-		t.Fatalf("read the source tree: %v", err)
-	}
-	if len(files) == 0 {
-		t.Fatal("the source tree has no Go files")
-	}
-	return files
-}
+	return files, err
+})
 
 func describe(path string, syntax *ast.File) sourceFile {
 	relative := strings.TrimPrefix(filepath.ToSlash(path), "../")
