@@ -4,6 +4,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
+unexport CDPATH
 
 # The program, its tests, the tools and earlier releases are compiled alike, so that they share the build cache: without cgo,
 # the path of the checkout, and debugging information, as a release is.
@@ -33,11 +34,17 @@ LONG_MODULES := integration/relays/long/node_modules
 E2E := cluster client compat crash agent hostile memory conformance chaos manual lifecycle matrix lambda cdn relays peers earlier front helm
 UNITS = $(filter-out $(addprefix ursula/integration/,$(E2E) dist kubernetes recovery terraform sim),$(shell go list ./...))
 
-# The tests of those packages that `make test` runs: they need no program but Node and Python. `make test-rest` runs the others.
-BASIC := (TestSuite|TestSuiteFromS3|TestSDK|TestCluster|TestPythonReadsAWholeStream|TestHistories|TestKillUnderLoad)
+# The tests of those packages that `make test` runs: they need no program but Node. `make test-rest` runs the others.
+BASIC := (TestSuite|TestSDKBasics|TestCluster|TestHistories)
 
 # using prints those of some packages in which a file matches a pattern.
-using = $(filter $(1),$(shell git grep -lE '$(2)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
+using = $(filter $(1),$(shell git grep --untracked -lE '$(2)' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|ursula/|'))
+
+# The unit tests that `make test` leaves out: whole packages, and tests of the other packages by name.
+SLOW_LIST := integration/slow-tests.txt
+SLOW_PACKAGES = $(shell awk '/^[a-z]/ && NF == 1 { print "ursula/" $$1 }' $(SLOW_LIST))
+SLOW_TESTS = ($(shell awk '/^[a-z]/ && NF == 2 { print $$2 }' $(SLOW_LIST) | paste -sd '|' -))
+QUICK_PACKAGES = $(filter-out $(SLOW_PACKAGES),$(UNITS))
 
 # The tests of this package run whole clusters in real time.
 SERVER := ursula/cmd/ursula/server
@@ -50,9 +57,10 @@ CONCURRENT = $(filter-out ursula/integration $(SERVER),$(call using,$(UNITS),^\s
 # race context. With one thread that cannot happen, and it still sees every unordered access.
 BUBBLES = $(filter-out $(SERVER),$(call using,$(UNITS),testing/synctest))
 
-# These packages take half of the race detector's time, so only the long run has them. The tests of the server and of
-# the commands also run their code under the detector.
-SLOW_RACES := $(if $(URSULA_TEST_LONG),,$(addprefix ursula/,core/node core/cold core/restore core/streamcopy control/placement/reconciler))
+# These packages would take half of the race detector's time, so only the long run has all their tests. Otherwise it gets
+# the quick tests of the first three. The tests of the server and of the commands also run their code under the detector.
+QUICK_RACES := $(addprefix ursula/core/,node cold restore)
+SLOW_RACES := $(if $(URSULA_TEST_LONG),,$(QUICK_RACES) ursula/core/streamcopy ursula/control/placement/reconciler)
 
 # The version of the programs and of all packages. `make dist VERSION=...` sets another.
 ifndef VERSION
@@ -139,15 +147,15 @@ check: ## lint, and run the unit tests with fewer random seeds: before each comm
 	@MAKE=$(MAKE) integration/stages.sh lint test-short
 
 define LEFT_OUT
-Left out: browsers, proxies, Terraform, Helm, packages, earlier releases, most other tests on real processes, the race
-detector, linters, and the simulation's random seeds.
+Left out: slow unit tests, S3, browsers, proxies, Terraform, Helm, packages, earlier releases, most tests on real
+processes, the race detector, linters, and the simulation.
 `make test-rest` runs them; CONTRIBUTING.md says which tools it needs.
 endef
 
 .PHONY: test
 test: export EPILOGUE := $(LEFT_OUT)
-test: ## run the basic tests, which need only Go, Node and Python: units, conformance, the SDK, kills, simulated scenarios
-	@MAKE=$(MAKE) integration/stages.sh 'build s3-server' basic-modules -- test-unit -- test-e2e-basic 'idle: test-sim-scenarios'
+test: ## run the basic tests, which need only Go and Node: quick units, conformance, the SDK, and faults on three nodes
+	@MAKE=$(MAKE) integration/stages.sh build basic-modules -- test-unit-quick -- test-e2e-basic
 
 # Tests on real processes have deadlines, and leave a third of the CPU time idle. Stages without deadlines use that time
 # at the lowest priority. They may get none for minutes, so nothing in them may have a limit in real time: no -timeout, no
@@ -155,16 +163,21 @@ test: ## run the basic tests, which need only Go, Node and Python: units, confor
 .PHONY: test-rest
 test-rest: ## install further tools, and run all tests that `make test` leaves out
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules' -- \
-	    test-race test-modules test-production 'test-monitoring test-recovery test-dist lint-new' -- \
-	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim-seeds' 'idle: lint'
+	    'test-unit-slow test-race' test-modules test-production 'test-monitoring test-recovery test-dist lint-new' -- \
+	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'
 
 .PHONY: test-long
 test-long: ## all repetitions, deployments and architectures, the simulation's coverage, large tests under the race detector, and fuzzing: before a release
 	@URSULA_TEST_LONG=1 FUZZ=10s MAKE=$(MAKE) integration/stages.sh 'test-e2e test-terraform test-kubernetes test-recovery test-sim-seeds test-dist test-race test-server-race test-e2e-race fuzz'
 
-.PHONY: test-unit
-test-unit: s3-server ## test every package that needs no ursula process
-	@$(UNIT) $(UNITS) $(REPORT)
+.PHONY: test-unit test-unit-quick test-unit-slow
+test-unit: test-unit-quick test-unit-slow ## test every package that needs no ursula process
+test-unit-quick:
+	@$(UNIT) -skip '^$(SLOW_TESTS)$$' $(QUICK_PACKAGES) $(REPORT) -quick 3s
+test-unit-slow: s3-server
+	@status=0; \
+	    $(UNIT) $(SLOW_PACKAGES) $(REPORT) || status=1; \
+	    $(UNIT) -run '^$(SLOW_TESTS)$$' $(call using,$(QUICK_PACKAGES),^func $(SLOW_TESTS)\b) $(REPORT) && exit $$status
 
 .PHONY: test-short
 test-short: s3-server
@@ -174,6 +187,7 @@ test-short: s3-server
 test-race: s3-server ## run the unit tests under the race detector, with fewer random seeds, except those of the server
 	@$(RACE) -parallel 1 $(filter-out $(BUBBLES) $(SLOW_RACES),$(CONCURRENT)) $(REPORT)
 	@$(RACE) -cpu 1 $(filter-out $(SLOW_RACES),$(BUBBLES)) $(REPORT)
+	@$(if $(SLOW_RACES),$(RACE) -cpu 1 -skip '^$(SLOW_TESTS)$$' $(QUICK_RACES) $(REPORT))
 
 # Several of these at a time lose their leaders. One at a time, they mostly wait.
 .PHONY: test-server-race
@@ -197,7 +211,7 @@ test-e2e test-e2e-rest: e2e-tools
 	$(PROVE) -p 6 -parallel 6 -timeout 60m $(SELECT) $(E2E:%=./integration/%) $(REPORT)
 
 .PHONY: test-e2e-basic
-test-e2e-basic: build s3-server basic-modules
+test-e2e-basic: build basic-modules
 	$(PROVE) -p 6 -parallel 6 -timeout 20m -run '^$(BASIC)$$' $(call using,$(E2E:%=ursula/integration/%),^func $(BASIC)\b) $(REPORT)
 
 .PHONY: $(E2E:%=test-%)
@@ -382,7 +396,7 @@ s3-server: ## build the pinned S3 server of the tests
 	    -o $(call absolute,$(S3_SERVER)) github.com/versity/versitygw/cmd/versitygw
 
 .PHONY: basic-modules
-basic-modules: $(patsubst %,integration/%/node_modules/.package-lock.json,conformance client) $(SDK)/dist/index.js $(PYTHON_DIR)/.installed
+basic-modules: $(patsubst %,integration/%/node_modules/.package-lock.json,conformance client) $(SDK)/dist/index.js
 
 .PHONY: node-modules
 node-modules: $(NODE_DIRS:%=%/node_modules/.package-lock.json) ## install the pinned Node packages

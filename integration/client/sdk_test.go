@@ -23,21 +23,29 @@ import (
 	"ursula/integration/wire"
 )
 
-// TestSDK runs the tests of edge/sdk that need no browser, in a project outside the checkout, against servers that want credentials.
+// TestSDKBasics runs the main suites of edge/sdk, in a project outside the checkout, against servers that want credentials.
+func TestSDKBasics(t *testing.T) {
+	harness.ParallelBusy(t)
+	runSDK(t, installPacked(t, ""), basicSuites())
+}
+
+func basicSuites() []string { return []string{"appends", "client", "providers", "sign", "state"} }
+
+// TestSDK does the same with the other suites that need no browser.
 func TestSDK(t *testing.T) {
 	harness.ParallelBusy(t)
 	project := installPacked(t, "")
 	files, _ := filepath.Glob(filepath.Join(project, "*.test.js"))
 	var suites []string
 	for _, file := range files {
-		if suite := strings.TrimSuffix(filepath.Base(file), ".test.js"); !slices.Contains(browserSuites(), suite) {
+		if suite := strings.TrimSuffix(filepath.Base(file), ".test.js"); !slices.Contains(append(basicSuites(), browserSuites()...), suite) {
 			suites = append(suites, suite)
 		}
 	}
 	runSDK(t, project, suites, modelSeeds("1", "1-12"))
 }
 
-// TestSDKInChromium runs the suites that TestSDK leaves out.
+// TestSDKInChromium runs the suites that need a browser.
 func TestSDKInChromium(t *testing.T) {
 	harness.ParallelBusy(t)
 	runSDK(t, installPacked(t, ""), browserSuites(), chromiumVar+"="+chromium(t))
