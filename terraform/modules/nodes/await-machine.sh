@@ -3,6 +3,7 @@
 # launches fail. launch.tf runs it, perhaps where there is neither bash nor the AWS CLI.
 set -eu
 : "${GROUP:?}" "${ARN:?}" "${REGION:?}" "${TIMEOUT:?}"
+export AWS_PAGER='' AWS_CLI_AUTO_PROMPT=off AWS_CLI_OUTPUT_ENCODING=UTF-8 # whatever the user's settings say
 deadline=$(($(date +%s) + TIMEOUT))
 explain="aws autoscaling describe-scaling-activities --region $REGION --auto-scaling-group-name $GROUP --max-items 5"
 
