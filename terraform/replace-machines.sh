@@ -28,16 +28,21 @@ machine() {
 # They also hold for nodes up to 0.6, which say "healthy" while a wanted node is absent. They are sent as part of a quoted
 # string, so they contain no double quote or backslash.
 
+# A member that is slow or low on space still votes, and a new machine may be its cure. One that is behind or full has another line.
+curable='/^not healthy: node [^ ]+: it is (slow:|under disk pressure, but stores entries)/ { next }'
+
 # dispensable NODE: the other members are well, and each group of the node has two more voters. The node may be dead or absent.
 dispensable() {
-    echo "/^not healthy/ && !/^not healthy: node ([^ ]+ is wanted,|$1 does not answer\$)/ { print; bad = 1 }" \
+    echo "$curable" \
+        "/^not healthy/ && !/^not healthy: node ([^ ]+ is wanted,|$1 does not answer\$)/ { print; bad = 1 }" \
         "groups && \$3 ~ /(^|,)$1(,|\$)/ && \$3 !~ /,.*,/ && !short++ { print groups; print; bad = 1 }" \
         "/^GROUP/ { groups = \$0 }"
 }
 
 # rejoined NODE: the node is a member, and nothing is wrong, except that other nodes may be absent.
 rejoined() {
-    echo "/^not healthy/ && !/^not healthy: node [^ ]+ is wanted,/ { print; bad = 1 }" \
+    echo "$curable" \
+        "/^not healthy/ && !/^not healthy: node [^ ]+ is wanted,/ { print; bad = 1 }" \
         "/^NODE/, /^\$/ { if (/^$1 /) member = 1 }" \
         "END { if (!member) bad = 1 }"
 }

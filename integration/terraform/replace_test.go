@@ -69,6 +69,10 @@ func TestNoReplacementCostsAQuorum(t *testing.T) {
 		"0.6 does not notice its absence": {"healthy", "b,c,d", true, false},
 		"the node is dead":                {"not healthy: node a does not answer", "a,b,c", true, false},
 		"another is dead":                 {"not healthy: node c does not answer", "a,b,c", false, false},
+		"another is slow":                 {"not healthy: node c: it is slow: its syncs take 250ms", "a,b,c", true, true},
+		"another is behind":               {"not healthy: node c has caught up in 0 of 1 groups", "a,b,c", false, false},
+		"another is low on space":         {"not healthy: node c: it is under disk pressure, but stores entries", "a,b,c", true, true},
+		"another may be full":             {"not healthy: node c: it is under disk pressure", "a,b,c", false, false},
 		"both are dead":                   {"not healthy: nodes a, c do not answer", "a,b,c", false, false},
 		"the node that is asked is down":  {},
 	} {
