@@ -30,7 +30,7 @@ func (a *Agent) act(ctx context.Context, v View, s Step) error {
 	case Take:
 		return a.setLeaseHolder(ctx, v.Lease, a.Node)
 	case Yield:
-		return a.setLeaseHolder(ctx, v.Lease, "")
+		return a.yield(ctx, v)
 	case Roll:
 		return a.roll(ctx, v)
 	case Halt:
@@ -117,6 +117,21 @@ func (a *Agent) changeMember(ctx context.Context, s Step, p membership.Peer) err
 		_, err = client.Remove(ctx, p.ID)
 	}
 	return err
+}
+
+// yield frees the restart lease. If that interrupts this node's restart, it first undrains the node, because the next
+// holder needs an active member to drain its own. The plan drains the node again when it resumes.
+func (a *Agent) yield(ctx context.Context, v View) error {
+	if v.Rolling && v.Process == Serving { // the status may not show the drain yet
+		client, err := a.client()
+		if err != nil {
+			return err
+		}
+		if _, err := client.Undrain(ctx, a.Node); err != nil {
+			return err
+		}
+	}
+	return a.setLeaseHolder(ctx, v.Lease, "")
 }
 
 // setLeaseHolder gives a node the restart lease (the sole right to restart), or frees the lease if holder is "". It
