@@ -137,6 +137,8 @@ func release(v View) *Step {
 		return &Step{Do: Install, Why: "the node does not serve, and other files are wanted"}
 	case v.Rolling && v.Installed != want && v.lockedOut(): // a Roll step would wait forever for the store
 		return &Step{Do: Install, Why: "the node cannot reach its object store, and other files are wanted"}
+	case v.Rolling && v.Installed != want && v.fullAndDispensable(): // a Roll step would wait forever for space
+		return &Step{Do: Install, Why: "the node is full, and other files are wanted"}
 	}
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}
 }
@@ -162,6 +164,13 @@ func (v View) restartsFirst() string {
 func (v View) lockedOut() bool {
 	self, _ := v.Status.Member(v.Node)
 	return self.LockedOut()
+}
+
+// fullAndDispensable reports whether this node refuses entries, and its groups can do without it.
+func (v View) fullAndDispensable() bool {
+	self, _ := v.Status.Member(v.Node)
+	may, _ := admin.MayRestart(v.Node)(v.Status)
+	return self.Health.Full() && may
 }
 
 // run keeps the process running.

@@ -139,6 +139,15 @@ func TestDecide(t *testing.T) {
 			v.Lease.Holder, v.member("c").Health.Unfit = "a", full
 		}, Yield, "", false},
 		{"the full member takes the lease", settled, func(v *View) { v.upgrade(); v.member("a").Health.Unfit = full }, Take, "", false},
+		{"its restart was no cure, and other files are wanted", settled, func(v *View) {
+			v.upgrade()
+			v.Lease.Holder, v.Rolling, v.member("a").Health.Unfit = "a", true, full
+		}, Install, "", false},
+		{"they wait while its groups need its vote", settled, func(v *View) {
+			v.upgrade()
+			v.Lease.Holder, v.Rolling, v.member("a").Health.Unfit = "a", true, full
+			v.member("b").Reachable = false
+		}, Roll, "", false},
 		{"a warning changes no order", settled, func(v *View) { v.upgrade(); v.member("c").Health.Unfit = lowOnSpace }, Take, "", false},
 		{"nor does one of four", succeeded, func(v *View) {
 			v.Status.Members = append(v.Status.Members, placement.MemberStatus{ID: "e", State: membership.Active, Reachable: true})
