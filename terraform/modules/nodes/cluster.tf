@@ -17,7 +17,9 @@ locals {
 
   # A policy may close the admin port, and the machine's collector has no credential. The agent passes settings as
   # environment variables, so a release that lacks this one still starts.
-  scrapers = contains(keys(var.settings), "policy") ? { "trusted-scrapers" = "127.0.0.1" } : {}
+  scrapers = !contains(keys(var.settings), "policy") ? {} : {
+    "trusted-scrapers" = join(",", compact(["127.0.0.1", lookup(var.settings, "trusted-scrapers", "")]))
+  }
 }
 
 resource "aws_s3_object" "program" {

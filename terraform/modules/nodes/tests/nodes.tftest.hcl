@@ -67,6 +67,18 @@ run "policy" {
   }
 }
 
+run "policy_and_scrapers" {
+  command = plan
+
+  variables {
+    settings = { "policy" = "s3://test-bucket/deploy/files/policy.toml", "trusted-scrapers" = "10.1.0.0/16" }
+  }
+  assert {
+    condition     = local.scrapers["trusted-scrapers"] == "127.0.0.1,10.1.0.0/16"
+    error_message = "The user's own scrapers stay trusted."
+  }
+}
+
 run "built_program" {
   command = plan
 
