@@ -42,7 +42,7 @@ using = $(filter $(1),$(shell git grep --untracked -lE '$(2)' -- '*.go' | xargs 
 
 # The unit tests that `make test` leaves out: whole packages, and tests of the other packages by name.
 SLOW_LIST := integration/slow-tests.txt
-SLOW_PACKAGES = $(shell awk '/^[a-z]/ && NF == 1 { print "ursula/" $$1 }' $(SLOW_LIST))
+SLOW_PACKAGES = $(shell go list $$(awk '/^[a-z]/ && NF == 1 { print "./" $$1 }' $(SLOW_LIST)))
 SLOW_TESTS = ($(shell awk '/^[a-z]/ && NF == 2 { print $$2 }' $(SLOW_LIST) | paste -sd '|' -))
 QUICK_PACKAGES = $(filter-out $(SLOW_PACKAGES),$(UNITS))
 
@@ -147,8 +147,8 @@ check: ## lint, and run the unit tests with fewer random seeds: before each comm
 	@MAKE=$(MAKE) integration/stages.sh lint test-short
 
 define LEFT_OUT
-Left out: slow unit tests, S3, browsers, proxies, Terraform, Helm, packages, earlier releases, most tests on real
-processes, the race detector, linters, and the simulation.
+Left out: slow unit tests and those of the commands, S3, browsers, proxies, Terraform, Helm, packages, earlier releases,
+most tests on real processes, the race detector, linters, and the simulation.
 `make test-rest` runs them; CONTRIBUTING.md says which tools it needs.
 endef
 

@@ -3,6 +3,7 @@ package integration
 import (
 	"go/ast"
 	"os"
+	"path"
 	"strings"
 	"testing"
 )
@@ -16,6 +17,9 @@ func TestTheListOfSlowTestsIsCurrent(t *testing.T) {
 		}
 		pkg := strings.TrimPrefix(file.pkg, "ursula/")
 		exists[pkg] = true
+		for tree := pkg; tree != "."; tree = path.Dir(tree) {
+			exists[tree+"/..."] = true
+		}
 		for _, decl := range file.syntax.Decls {
 			if f, ok := decl.(*ast.FuncDecl); ok && strings.HasPrefix(f.Name.Name, "Test") {
 				exists[pkg+" "+f.Name.Name] = true
