@@ -106,6 +106,8 @@ func memberProblem(m placement.MemberStatus, groups int) string {
 	switch {
 	case !established(m):
 		return fmt.Sprintf("is %s", m.State)
+	case m.Health.Unfit == placement.Stopping:
+		return "is stopping"
 	case m.Health.Unfit != "":
 		return fmt.Sprintf("is unfit: %s", m.Health.Unfit)
 	case m.Votes < groups:

@@ -42,6 +42,9 @@ const (
 	roomLeft      = underPressure + "the disk has "
 )
 
+// Stopping is the Health.Unfit of a member that was told to stop.
+const Stopping = "it is stopping"
+
 // Warns reports whether the member is under disk pressure, but still stores entries.
 func (h Health) Warns() bool { return strings.HasPrefix(h.Unfit, roomLeft) }
 

@@ -67,6 +67,33 @@ func TestAStopWaitsForAShortBacklog(t *testing.T) {
 	})
 }
 
+func TestNobodyMayRestartDuringADrainDelay(t *testing.T) {
+	p := stopPlan()
+	p.Config.DrainDelay = 5 * time.Second
+	play(t, p, func(s *scene) {
+		leader, other, _ := s.leaveBehind(burst{})
+		var stop sync.WaitGroup
+		defer stop.Wait()
+		stop.Go(func() { leader.Stop() })
+		time.Sleep(time.Millisecond)
+		for range 2 { // before the next round of reports, and after it
+			for _, n := range s.Nodes() {
+				status, err := s.Admin(n).Status(context.Background())
+				s.must(err)
+				for _, goal := range []admin.Goal{admin.Healthy, admin.MayRestart(other.ID)} {
+					if ok, why := goal(status); ok {
+						s.must(fmt.Errorf("%s says: %s", n, why))
+					}
+				}
+				if m, _ := status.Member(leader.ID); !m.Reachable || m.Health.Unfit != "it is stopping" {
+					s.must(fmt.Errorf("%s reports %+v", n, m))
+				}
+			}
+			time.Sleep(2 * time.Second)
+		}
+	})
+}
+
 func TestAFollowerThatIsBehindGetsNoLeadership(t *testing.T) {
 	play(t, stopPlan(), func(s *scene) {
 		leader, _, slow := s.leaveBehind(burst{appends: 10, size: 100_000, rate: 200_000})

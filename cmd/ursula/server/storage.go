@@ -139,7 +139,16 @@ func (s *storage) fitVolume() (shards int, err error) {
 }
 
 func (s *storage) reports() cluster.Reports {
-	return cluster.Reports{Bill: s.stores.Bill, Health: s.monitor.Health, Volume: s.watchdog.Volume, Wanted: s.env.Wanted}
+	return cluster.Reports{Bill: s.stores.Bill, Health: s.reportedHealth, Volume: s.watchdog.Volume, Wanted: s.env.Wanted}
+}
+
+// reportedHealth tells of a stop from the signal on, so that nobody counts on this node's vote during the drain delay.
+func (s *storage) reportedHealth() placement.Health {
+	h := s.monitor.Health()
+	if s.state.Stopping() {
+		h.Unfit = placement.Stopping
+	}
+	return h
 }
 
 func (s *storage) beginDrain(context.Context)            { s.pacer.Hurry() } // pacing never resumes

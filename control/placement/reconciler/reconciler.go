@@ -205,7 +205,7 @@ func (k *Reconciler) OwnHealth() placement.Health {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.leaving {
-		h.Unfit = "it is stopping"
+		h.Unfit = placement.Stopping
 	}
 	return h
 }
