@@ -6,7 +6,7 @@
 // so a plan can be reviewed, executed, inspected, and resumed after an interruption at any point.
 //
 // Invariants:
-//   - a node is stopped only when all other members are reachable, store entries and have caught up;
+//   - a node is stopped only when all other members are reachable, store entries, have caught up and are not stopping;
 //   - it then leads no group, unless disk pressure leaves it without a successor;
 //   - a restarted node is not stopped again: the plan records the boot id of the process to stop (Node.Boot), which
 //     tells it from later processes of the same node;

@@ -42,6 +42,9 @@ type Executor struct {
 	Progress func(progress string)
 	Timeout  time.Duration // for each step
 	Pause    time.Duration // between polls
+	// Turn is how far apart rollouts that run at the same time stop their nodes (see queue). It must exceed the time from
+	// a check to the stop. It may be 0 if the caller excludes other rollouts.
+	Turn time.Duration
 }
 
 // StuckError reports a step that did not complete within Executor.Timeout, although its action was retried after each
@@ -58,7 +61,8 @@ func (e *StuckError) Error() string {
 }
 
 // Run executes the remaining steps of the plan. It returns a *StuckError if a step times out, the error of Save if that
-// fails, or context.Cause(ctx) if ctx is canceled. It also fails if a step's node is removed from the cluster meanwhile.
+// fails, or context.Cause(ctx) if ctx is canceled. It also fails if another command removes a step's node, or reverses
+// the step's drain or undrain.
 func (e *Executor) Run(ctx context.Context, p Plan) error {
 	seen := sightings{}
 	for i := p.Next(); i >= 0; i = p.Next() {
@@ -91,6 +95,8 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
 	step, started, why := p.Steps[i], false, ""
+	var asked request
+	stops := queue{turn: e.Turn, longest: e.Timeout / 2}
 	for {
 		v, s := e.check(ctx, p, i)
 		if s.ClusterErr == nil && seen.removed(s.Cluster, step.Node) {
@@ -100,13 +106,21 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 			e.Progress(fmt.Sprintf("[%d/%d] %s node %s: %s", i+1, len(p.Steps), step.Do, step.Node, v.Why))
 			return nil
 		}
-		if ctx.Err() == nil {
-			why = v.Why // after the deadline, v.Why would only report the timeout
+		if asked.reversed(v, s.Cluster, step.Node) {
+			return fmt.Errorf("rollout stopped: another command has reversed the %s of node %s; another rollout may be running: "+
+				"let it finish, then resume this one if it is still needed", asked.verb, step.Node)
 		}
-		if v.Act != "" && !(v.Act == Start && started) {
-			err := e.act(ctx, p, v.Act, step.Node)
+		v = stops.admit(v, s.Cluster, step.Node)
+		if ctx.Err() == nil {
+			why = v.Why + hintAtOthers(s.Cluster, step.Node) // after the deadline, v.Why would only report the timeout
+		}
+		if v.Act != "" && !(v.Act == Start && started) && !asked.pending(v, s.Cluster) {
+			list, err := e.act(ctx, p, v.Act, step.Node)
 			if err != nil && ctx.Err() == nil {
 				why = err.Error()
+			}
+			if err == nil && list != 0 {
+				asked = request{v.Act, list}
 			}
 			started = started || v.Act == Start && err == nil
 		}
@@ -132,8 +146,8 @@ func (e *Executor) Check(ctx context.Context, p Plan, i int) Verdict {
 func (e *Executor) check(ctx context.Context, p Plan, i int) (Verdict, Observation) {
 	var s Observation
 	n := p.node(p.Steps[i].Node)
-	s.Cluster, s.ClusterErr = e.Cluster.Status(ctx)
 	s.Node, s.NodeErr = e.Nodes.Probe(ctx, *n)
+	s.Cluster, s.ClusterErr = e.Cluster.Status(ctx) // last, so that a stop follows it closely
 	v := Evaluate(p.Steps[i].Do, *n, p.Command != "", s)
 	if !v.Done && v.Act == "" {
 		s.Cluster = e.askSlowNodes(ctx, p, s.Cluster, n.ID)
@@ -156,29 +170,26 @@ func (e *Executor) askSlowNodes(ctx context.Context, p Plan, s admin.Status, exc
 	return s
 }
 
-func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (err error) {
-	switch n := p.node(id); v {
-	case Drain:
-		_, err = e.Cluster.Drain(ctx, id)
-	case Undrain:
-		_, err = e.Cluster.Undrain(ctx, id)
-	case Start:
-		err = e.Nodes.Start(ctx, *n, p.Command)
-	case Stop:
-		if err = e.recordBoot(ctx, p, n); err == nil {
-			err = e.Nodes.Stop(ctx, *n)
-		}
+// act performs an action. If that concerns the member list, it returns the version that records it.
+func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (list uint64, err error) {
+	switch n := p.node(id); {
+	case v == Drain:
+		return e.Cluster.Drain(ctx, id)
+	case v == Undrain:
+		return e.Cluster.Undrain(ctx, id)
+	case v == Start:
+		return 0, e.Nodes.Start(ctx, *n, p.Command)
+	case n.Boot == "": // that takes time, so the stop waits for the next check
+		return 0, e.recordBoot(ctx, p, n)
+	default:
+		return 0, e.Nodes.Stop(ctx, *n)
 	}
-	return err
 }
 
-// recordBoot saves in the plan the boot id of the process to stop, unless the plan already has one. Every process has a
+// recordBoot saves in the plan the boot id of the process to stop. Every process has a
 // different boot id, and only the process with the saved id is ever stopped. So a plan that is resumed after the node's
 // restart does not stop the node again.
 func (e *Executor) recordBoot(ctx context.Context, p Plan, n *Node) error {
-	if n.Boot != "" {
-		return nil
-	}
 	s, err := e.Nodes.Probe(ctx, *n)
 	if err != nil {
 		return err

@@ -120,8 +120,13 @@ func (r *rolloutFlags) executor(cmd *cobra.Command, p rollout.Plan) (*rollout.Ex
 		return nil, usage.Errorf("%s is not a plan for the nodes at %s: leave --admin out, or choose another --file", r.file, r.target())
 	}
 	client, err := r.clientFor(addresses...)
-	return &rollout.Executor{Cluster: client, Nodes: rollout.Processes{Secret: r.secret(addresses)}, Timeout: r.timeout, Pause: r.pause}, err
+	return &rollout.Executor{
+		Cluster: client, Nodes: rollout.Processes{Secret: r.secret(addresses)}, Timeout: r.timeout, Pause: r.pause, Turn: pollsPerTurn * r.pause,
+	}, err
 }
+
+// pollsPerTurn makes a turn 3 s. Two rollouts notice a change up to a poll apart, and a status may take a second.
+const pollsPerTurn = 6
 
 func (r *rolloutFlags) status() *cobra.Command {
 	cmd := &cobra.Command{Use: "status", Short: "Show the plan, and what its next step waits for", Args: usage.Args(cobra.NoArgs)}
