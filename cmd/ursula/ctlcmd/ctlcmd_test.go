@@ -229,6 +229,11 @@ func TestARolloutIsPlannedRunAndShown(t *testing.T) {
 	if err != nil || !strings.Contains(said, "[18/18] undrain node 3: node 3 is active") {
 		t.Errorf("%v\n%s", err, said)
 	}
+	for _, again := range []string{"run", "resume"} {
+		if _, said, err := shell(t, "rollout", again); err != nil || !strings.Contains(said, "no node was restarted") {
+			t.Errorf("%s of a finished plan: %v\n%s", again, err, said)
+		}
+	}
 	for _, n := range nodes {
 		if n.boots.Load() != 1 {
 			t.Errorf("node %s was stopped %d times", n.id, n.boots.Load())

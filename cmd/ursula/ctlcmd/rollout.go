@@ -65,14 +65,16 @@ func (r *rolloutFlags) run(name, short string) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if plan.Next() >= 0 {
-			var nodes []string
-			for _, n := range plan.Nodes {
-				nodes = append(nodes, n.ID+" at "+redacted(n.Admin))
-			}
-			if err := confirm.Ask(cmd, "Restarting the nodes of %s, one at a time: %s", r.file, strings.Join(nodes, ", ")); err != nil {
-				return err
-			}
+		if plan.Next() < 0 { // no error, because a script may resume until it succeeds
+			usage.Warn(cmd, "no node was restarted: the plan in %s was already finished; for a new rollout, run ursula ctl rollout plan first", r.file)
+			return nil
+		}
+		var nodes []string
+		for _, n := range plan.Nodes {
+			nodes = append(nodes, n.ID+" at "+redacted(n.Admin))
+		}
+		if err := confirm.Ask(cmd, "Restarting the nodes of %s, one at a time: %s", r.file, strings.Join(nodes, ", ")); err != nil {
+			return err
 		}
 		executor.Save = func(p rollout.Plan) error { return r.save(cmd.Context(), p) }
 		executor.Progress = func(progress string) { fmt.Fprintln(cmd.ErrOrStderr(), progress) }
