@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ursula/core/node/setup"
 	"ursula/core/storage/vfs/faultfs"
@@ -58,6 +59,33 @@ func TestANodeOnANearlyFullDiskIsUnfit(t *testing.T) {
 		o.Room = Room{Low: 2, High: 2}
 		if _, err := Open(t.Context(), o); !errors.Is(err, setup.ErrRoom) {
 			t.Errorf("marks in the wrong order: %v", err)
+		}
+	})
+}
+
+func TestAFollowerThatRefusesOnlyLargeEntriesIsFull(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		name := numbered(0)
+		mustCreate(t, c.peers[0].Node, creation(name, octets))
+		leader, followers := c.leads(name)
+		full := followers[0]
+		time.Sleep(time.Second)
+		full.disk.SetFree(0)
+		if why := full.Host().Pressure(); !strings.HasPrefix(why, roomLeft) {
+			t.Errorf("before it refuses an entry: %q", why)
+		}
+		mustAppend(t, leader.Node, addition(name, octets, filler(0, 100<<10)))
+		time.Sleep(5 * time.Second)
+		if err := full.journal.logs.Log(leader.group(name).ID).Reserve(1); err != nil {
+			t.Fatalf("small entries do not fit either: %v", err)
+		}
+		if why := full.Host().Pressure(); why == "" || strings.HasPrefix(why, roomLeft) {
+			t.Errorf("while it refuses an entry: %q", why)
+		}
+		full.disk.SetFree(-1)
+		time.Sleep(15 * time.Second)
+		if why := full.Host().Pressure(); why != "" {
+			t.Errorf("with space: %q", why)
 		}
 	})
 }

@@ -276,7 +276,7 @@ func (j *journals) pressure() string {
 		j.maxStalled.Store(min(j.limit, free/stalledShare+held/stalledShare))
 	}
 	for _, g := range j.groups.All() {
-		if err := g.Log.Reserve(1); err != nil {
+		if err := cmp.Or(g.Log.Reserve(1), g.Log.Refusal()); err != nil {
 			return j.updatePressure(err, free)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -31,6 +32,8 @@ type Log struct {
 	writeMu   iolock.Mutex
 	admit     func() error // may be nil; guarded by writeMu
 	overdraft Overdraft    // likewise
+
+	refused atomic.Int64 // the bytes for which the last StoreLogs found no space, or 0
 
 	mu     sync.RWMutex // never held while waiting
 	index  index
@@ -127,6 +130,16 @@ func (l *Log) Outline(i uint64) (term uint64, size int, ok bool) {
 // Reserve returns journal.ErrNoSpace if the disk is known to be too full for n bytes. Call it before a proposal (journal.Writer.Reserve).
 func (l *Log) Reserve(n int) error { return l.writer.Reserve(int64(n)) }
 
+// Refusal returns journal.ErrNoSpace if the last StoreLogs failed for lack of space, and its entries still do not fit. Smaller ones
+// may fit, but the log cannot skip any.
+func (l *Log) Refusal() error {
+	size := l.refused.Load()
+	if size == 0 {
+		return nil
+	}
+	return l.writer.ReserveAccepted(size)
+}
+
 // AwaitSync waits for the frame that the journal is writing, if there is one. A new entry
 // would have to wait for that frame anyway.
 func (l *Log) AwaitSync() { l.writer.AwaitSync() }
@@ -195,11 +208,15 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		if err == nil || overdraws {
 			err = l.storeChunk(entries[:n], n == len(entries))
 		}
+		if errors.Is(err, journal.ErrNoSpace) {
+			l.refused.Store(size)
+		}
 		if err != nil {
 			return fmt.Errorf("wal: group %d: store entries from %d: %w", l.group, entries[0].Index, err)
 		}
 		entries = entries[n:]
 	}
+	l.refused.Store(0)
 	return nil
 }
 
