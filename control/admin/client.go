@@ -29,6 +29,19 @@ type Problem struct {
 
 func (p *Problem) Error() string { return p.Detail }
 
+// Denied reports whether err is a node's refusal of the caller. That can pass: a node whose admin port is closed refuses even the
+// right secret early in its start.
+func Denied(err error) bool {
+	p := new(Problem)
+	return errors.As(err, &p) && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden)
+}
+
+// WrongSecret reports whether err comes from a node that knows the admin secret, and has not been given it.
+func WrongSecret(err error) bool {
+	p := new(Problem)
+	return errors.As(err, &p) && p.Code == codeSecret
+}
+
 // ErrUnreachable says that none of the admin addresses gave an answer.
 var ErrUnreachable = errors.New("no admin address answers")
 

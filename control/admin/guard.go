@@ -124,3 +124,6 @@ func (h *handler) authorize(r *http.Request) error {
 	}
 	return nil
 }
+
+// codeSecret is the code of the problem with which authorize refuses a request.
+const codeSecret = "secret-needed"

@@ -362,7 +362,7 @@ var errorTable = problem.Table{
 	problem.On(errNoLead, http.StatusConflict, "may-not-lead"),
 	problem.On(errRuns, http.StatusConflict, "member-runs"),
 	problem.On(errBoot, http.StatusConflict, "another-process"),
-	problem.On(errSecret, http.StatusUnauthorized, "secret-needed"),
+	problem.On(errSecret, http.StatusUnauthorized, codeSecret),
 	problem.On(manifest.ErrBackupName, http.StatusBadRequest, "invalid-request"),
 	problem.On(manifest.ErrBackupExists, http.StatusConflict, "backup-exists"),
 	problem.On(manifest.ErrNoBackup, http.StatusNotFound, "no-such-backup"),

@@ -48,7 +48,8 @@ type Executor struct {
 }
 
 // StuckError reports a step that did not complete within Executor.Timeout, although its action was retried after each
-// failure. The steps done so far are not undone, and the plan can be resumed.
+// failure, or that cannot complete with this admin secret. The steps done so far are not undone, and the plan can be
+// resumed.
 type StuckError struct {
 	Step  Step
 	Index int
@@ -97,6 +98,7 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 	step, started, why := p.Steps[i], false, ""
 	var asked request
 	stops := queue{turn: e.Turn, longest: e.Timeout / 2}
+	waits := notices{say: e.Progress, step: step, next: time.Now().Add(noticeInterval)}
 	for {
 		v, s := e.check(ctx, p, i)
 		if s.ClusterErr == nil && seen.removed(s.Cluster, step.Node) {
@@ -110,23 +112,65 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 			return fmt.Errorf("rollout stopped: another command has reversed the %s of node %s; another rollout may be running: "+
 				"let it finish, then resume this one if it is still needed", asked.verb, step.Node)
 		}
+		denied := admin.Denied(s.ClusterErr) || admin.Denied(s.NodeErr)
+		if denied {
+			if err := e.deniedByAll(ctx, p, step); err != nil {
+				return &StuckError{step, i, len(p.Steps), err.Error()}
+			}
+		}
 		v = stops.admit(v, s.Cluster, step.Node)
 		if ctx.Err() == nil {
 			why = v.Why + hintAtOthers(s.Cluster, step.Node) // after the deadline, v.Why would only report the timeout
 		}
 		if v.Act != "" && !(v.Act == Start && started) && !asked.pending(v, s.Cluster) {
 			list, err := e.act(ctx, p, v.Act, step.Node)
+			if admin.WrongSecret(err) {
+				return &StuckError{step, i, len(p.Steps), err.Error()}
+			}
 			if err != nil && ctx.Err() == nil {
-				why = err.Error()
+				why, denied = err.Error(), admin.Denied(err)
 			}
 			if err == nil && list != 0 {
 				asked = request{v.Act, list}
 			}
 			started = started || v.Act == Start && err == nil
 		}
+		waits.tell(why, denied)
 		if backoff.Sleep(ctx, e.Pause) != nil {
 			return stuck(ctx, p, i, why)
 		}
+	}
+}
+
+// deniedByAll returns a node's refusal if all nodes refuse the caller. Fewer may only be starting, and so may the only
+// node of a plan after its first step.
+func (e *Executor) deniedByAll(ctx context.Context, p Plan, step Step) (err error) {
+	if len(p.Nodes) == 1 && step.Do != Verify {
+		return nil
+	}
+	for _, n := range p.Nodes {
+		if _, err = e.Nodes.Probe(ctx, n); !admin.Denied(err) {
+			return nil
+		}
+	}
+	return err
+}
+
+// noticeInterval is how long a step waits before it says why, and the least time between two reasons.
+const noticeInterval = 5 * time.Second
+
+// notices says why a step waits.
+type notices struct {
+	say  func(string)
+	step Step
+	next time.Time // no notice comes earlier, unless it is the first and urgent
+	last string
+}
+
+func (n *notices) tell(why string, urgent bool) {
+	if due := !time.Now().Before(n.next) || urgent && n.last == ""; due && why != n.last {
+		n.say(fmt.Sprintf("waiting to %s node %s: %s", n.step.Do, n.step.Node, why))
+		n.last, n.next = why, time.Now().Add(noticeInterval)
 	}
 }
 

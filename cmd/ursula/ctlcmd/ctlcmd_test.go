@@ -247,6 +247,25 @@ func TestARolloutIsPlannedRunAndShown(t *testing.T) {
 	}
 }
 
+func TestAWrongSecretEndsARollout(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, urls := serve(t, admintest.New(3, 6))
+	if _, _, err := shell(t, "rollout", "plan", "--admin", urls); err != nil {
+		t.Fatal(err)
+	}
+	for _, given := range []string{"", "wrong"} {
+		t.Setenv(secretVar, given)
+		var said bytes.Buffer
+		cmd := newCommand(&connection{pause: time.Hour}) // so a second attempt would outlast the test
+		cmd.SetArgs([]string{"rollout", "run", "--timeout", "2h"})
+		cmd.SetOut(&said)
+		cmd.SetErr(&said)
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), "--secret-file") {
+			t.Errorf("with the secret %q: %v\n%s", given, err, &said)
+		}
+	}
+}
+
 func TestMistakesAreToldFromFailures(t *testing.T) {
 	t.Chdir(t.TempDir())
 	_, urls := serve(t, admintest.New(3, 6))
