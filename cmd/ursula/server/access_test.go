@@ -66,6 +66,25 @@ func TestTrustedScrapersGetOnlyTheMetrics(t *testing.T) {
 	}
 }
 
+// tokenNeeded is a policy that knows nobody.
+type tokenNeeded struct{}
+
+// Allow implements access.Policy.
+func (tokenNeeded) Allow(*http.Request, access.Operation, string) (access.Grant, error) {
+	return access.Grant{}, access.ErrUnauthenticated
+}
+
+func TestARefusedScrapeNamesTheSetting(t *testing.T) {
+	s := openServerWith(t, tokenNeeded{})
+	for target, want := range map[string]bool{"/metrics": true, "/v1/cluster": false} {
+		w := httptest.NewRecorder()
+		s.admin.Handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "http://127.0.0.1"+target, nil))
+		if w.Code != http.StatusUnauthorized || strings.Contains(w.Body.String(), "--trusted-scrapers") != want {
+			t.Errorf("%s: %d %s", target, w.Code, w.Body)
+		}
+	}
+}
+
 // reader allows subscriptions, and their streams to one token.
 type reader struct{}
 
