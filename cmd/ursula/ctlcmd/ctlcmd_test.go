@@ -247,6 +247,17 @@ func TestARolloutIsPlannedRunAndShown(t *testing.T) {
 	}
 }
 
+func TestAPlanNamesTheNodeThatDoesNotAnswer(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, urls := serve(t, admintest.New(3, 6))
+	gone := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer gone.Close()
+	_, _, err := shell(t, "rollout", "plan", "--admin", urls+","+gone.URL)
+	if err == nil || !strings.HasPrefix(err.Error(), gone.URL+" does not answer") || strings.Contains(err.Error(), "no admin address") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestAWrongSecretEndsARollout(t *testing.T) {
 	t.Chdir(t.TempDir())
 	_, urls := serve(t, admintest.New(3, 6))
