@@ -45,10 +45,14 @@ const (
 	//   - temporary producers outlive a jump of the clock.
 	Recovery = 5
 
-	// Workers adds the worker extension of subscriptions, whose records hold attempts, the length of a lease, and
-	// whether closes are reported. It changes no rule of the state machine.
+	// Workers (release 0.6) adds the worker extension of subscriptions, whose records hold attempts, the length of a
+	// lease, and whether closes are reported. It changes no rule of the state machine.
 	Workers = 6
 
+	// LargeGroups enables the rules for groups with millions of idle streams, which release 0.7 cannot split without a
+	// long pause.
+	LargeGroups = 7
+
 	// Newest is the highest feature version that this build supports.
-	Newest = Workers
+	Newest = LargeGroups
 )
