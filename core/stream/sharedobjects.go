@@ -40,9 +40,9 @@ func (m *Machine) shareObjects(to *Machine, ranges map[uint64]object) {
 // objects that were already released. The command names the objects by the child's numbers for them. These differ from
 // the parent's numbers, so they must be converted (see translate).
 func (m *Machine) releaseShared(c *Command) Result {
-	released := make([]uint64, len(c.Objects))
-	for i, id := range c.Objects {
-		released[i] = translate(c.Group, m.Group(), id)
+	released := make(map[uint64]bool, len(c.Objects))
+	for _, id := range c.Objects {
+		released[translate(c.Group, m.Group(), id)] = true
 	}
 	shared := slices.Clone(m.shared)
 	for i, l := range shared {
@@ -51,7 +51,7 @@ func (m *Machine) releaseShared(c *Command) Result {
 		}
 		var left []uint64
 		for _, id := range l.objects {
-			if !slices.Contains(released, id) {
+			if !released[id] {
 				left = append(left, id)
 				continue
 			}
