@@ -19,7 +19,7 @@ type Fetch struct {
 	names []Name
 	found []*state
 	due   *dueScan
-	all   bool // check the whole index for damage first; for a split, which reads every row and cannot roll back
+	all   bool // check the whole index for damage first; an unprepared split reads it, and cannot roll back
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
@@ -36,7 +36,7 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 		for i := range c.Appends {
 			f = m.fetch(f, c.Appends[i].Name)
 		}
-		if c.Op == OpSplit {
+		if c.Op == OpSplit && !m.Prepared(c.Group, c.AllSlots) {
 			f = m.orNewFetch(f)
 			f.all = true
 		}

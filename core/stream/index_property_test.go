@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -149,6 +150,18 @@ func (m *Machine) countOverheads() (all overheads) {
 func checkTotals(t *rapid.T, m *Machine) {
 	if counted := m.streams.countExcess(); counted != m.Excess() {
 		t.Fatalf("the excess is %+v, counted %+v", m.Excess(), counted)
+	}
+	if p := m.streams.prepared; p != nil && p.ready {
+		want := newMovingTotals(p.parent, p.child, p.share)
+		m.streams.Scan(func(name Name, s *state) bool {
+			if s.generation == 0 && p.share.HasKey(name.Affinity()) {
+				want.countIdle(s, 1)
+			}
+			return true
+		})
+		if !reflect.DeepEqual(p.movingTotals, want) {
+			t.Fatalf("the prepared split has %+v, counted %+v", p.movingTotals, want)
+		}
 	}
 	count, sum := 0, uint64(0)
 	live, keyed := map[uint64]object{}, map[Name]bool{}

@@ -185,6 +185,7 @@ func (m *Machine) recount(visit func(*state)) {
 	live := make(map[uint64]object, tree(&m.objects).Len())
 	t, l := &m.streams, &m.local
 	t.count, t.sum = 0, 0
+	t.dropPreparation()
 	t.Scan(func(name Name, s *state) bool {
 		visit(s)
 		t.count++

@@ -96,6 +96,8 @@ type replicas struct {
 	base     Base            // what the manifest is
 	spilling *Spill          // written, and not yet taken over
 
+	preparing *SplitPreparation // begun, and not yet scanned
+
 	frozen  *Snapshot // taken some time ago
 	written []byte    // what it looked like then
 }

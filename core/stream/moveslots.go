@@ -3,19 +3,18 @@ package stream
 import (
 	"container/heap"
 	"maps"
-	"slices"
 	"sync"
 
 	"ursula/core/stream/slot"
 )
 
 // slotMove moves slots, with their streams and metadata entries, from the parent of a split to the child. The parent's
-// requests have to wait until the move is done, so it must be quick. slotMove therefore makes only one pass over the
-// stream names, and changes only the streams that move.
+// requests have to wait until the move is done, so it must be quick. slotMove therefore visits only the cached
+// streams, and takes the totals of the others from a SplitPreparation.
 type slotMove struct {
 	from, to *Machine
-	ranges   map[uint64]object // by cold object: the totals of its flushed ranges that moved to the child
-	tickets  ticketSet         // of the moved streams that have unflushed bytes
+	totals   movingTotals
+	tickets  ticketSet // of the moved streams that have unflushed bytes
 
 	dirty, cached, watched int // live entries of the moved streams in the flush, eviction and deadline queues
 }
@@ -61,50 +60,43 @@ func (t *ticketSet) has(ticket uint64) bool {
 // queues.
 func (m *Machine) moveSlots(child *Machine) {
 	from, l := &m.local, &child.local
+	totals := m.streams.takeIdleTotals(m.Group(), child.Group(), child.share)
 	l.media, l.dropFlushed = mediaTypes{maps.Clone(from.media.known)}, from.dropFlushed
 	l.lastTicket, from.scanned = from.lastTicket, scanned{}
 	l.deadlines.late, l.deadlines.newest, l.deadlines.grace = from.deadlines.late, from.deadlines.newest, from.deadlines.grace
-	p := &slotMove{from: m, to: child, ranges: make(map[uint64]object), tickets: newTicketSet(from)}
+	p := &slotMove{from: m, to: child, totals: totals, tickets: newTicketSet(from)}
 	var queues sync.WaitGroup
 	queues.Go(p.queues)
-	defer queues.Wait() // wait for the goroutine even if p.streams panics on a failed read of the index
 	p.streams()
+	p.usage()
 	from.dirty.divide(&l.dirty, p.movesDirty)
 	p.pending()
 	p.metadata()
 	queues.Wait()
 	p.sweep()
-	m.shareObjects(child, p.ranges)
+	m.shareObjects(child, p.totals.objects)
+	for id := range from.pins { // a pin has no name, so it does not show whether its stream moves
+		child.Pin(id)
+	}
 }
 
 // streams moves to the child the streams that are in the child's slots.
 //
 // Only the entries in the cache are handed over. The index is not rewritten: both groups keep all index tables, and
-// each ignores the other's streams in them. The index is still read once, to update the totals of both groups.
+// each ignores the other's streams in them.
 func (p *slotMove) streams() {
 	from, to := &p.from.streams, &p.to.streams
-	from.Scan(func(name Name, s *state) bool {
-		if !p.moves(name) {
-			return true
-		}
-		moved := p.move(s)
-		if _, cached := tree(&from.cache).Get(name); cached {
-			p.queued(s)
-			tree(&to.cache).Load(name, moved)
-		}
-		from.count, to.count = from.count-1, to.count+1
-		if s.generation == 0 {
-			from.sum, to.sum = from.sum-s.checksum(), to.sum+moved.checksum()
-		}
-		return true
-	})
 	from.keepCached(func(s *state) bool {
 		if !p.moves(s.name) {
 			return true
 		}
-		if s.absent {
-			tree(&to.cache).Set(s.name, s)
+		if !s.absent {
+			if s.generation != 0 { // the totals already have the others
+				p.totals.count(s, 1)
+			}
+			p.queued(s)
 		}
+		tree(&to.cache).Load(s.name, p.moveCold(s))
 		return false
 	})
 	to.excess = to.countExcess()
@@ -120,25 +112,6 @@ func (p *slotMove) movesDirty(d dirtyStream) bool {
 		return p.moves(d.name)
 	}
 	return p.tickets.has(d.ticket)
-}
-
-// move subtracts a stream from the parent's totals and adds it to the child's. It returns the stream's state for the
-// child.
-func (p *slotMove) move(s *state) *state {
-	from, to := &p.from.local, &p.to.local
-	p.usage(s)
-	if s.name.isInternal() {
-		from.internal--
-		to.internal++
-	}
-	if s.expiredAt != 0 {
-		from.uncountExpired(s)
-		to.countExpired(s.expiredAt)
-	}
-	if from.pins[s.id] != nil {
-		p.to.Pin(s.id)
-	}
-	return p.moveCold(s)
 }
 
 // queued is called for each cached stream that moves to the child group. It transfers the stream's memory use and its
@@ -160,19 +133,27 @@ func (p *slotMove) queued(s *state) {
 	p.cached += s.cachedRanges()
 }
 
-// usage transfers a stream's part of its bucket's usage from the parent group's totals to the child group's.
-func (p *slotMove) usage(s *state) {
-	p.from.countStored(s, -s.stored())
-	p.to.countStored(s, s.stored())
-	p.from.local.overheads.countStream(s, -1)
-	p.to.local.overheads.countStream(s, 1)
-	if s.isLive() {
-		p.from.countStream(s, -1)
-		p.to.countStream(s, 1)
+// usage transfers the moving streams' part of the parent group's totals to the child group's.
+func (p *slotMove) usage() {
+	t := &p.totals
+	p.from.streams.sum, p.to.streams.sum = p.from.streams.sum-t.parentSum, t.childSum
+	p.from.addTotals(t, -1)
+	p.to.addTotals(t, 1)
+}
+
+// addTotals adds the numbers of streams and the buckets' usage in t to the machine's, or subtracts them if sign is -1.
+func (m *Machine) addTotals(t *movingTotals, sign int64) {
+	m.streams.count += int(sign) * t.streams
+	m.local.internal += int(sign) * t.internal
+	m.local.expired += int(sign) * t.expired
+	for bucket, b := range t.buckets {
+		a := m.accountOf(Name(bucket))
+		a.streams, a.bytes = a.streams+sign*b.streams, a.bytes+sign*b.bytes
+		m.local.overheads.count(bucket, b.overhead, sign)
 	}
 }
 
-// moveCold returns s with its object numbers converted to the child's (see translate). It counts each flushed range in p.ranges.
+// moveCold returns s with its object numbers converted to the child's (see translate).
 func (p *slotMove) moveCold(s *state) *state {
 	if len(s.cold) == 0 {
 		return s
@@ -184,14 +165,7 @@ func (p *slotMove) moveCold(s *state) *state {
 	default:
 		s = s.clone(p.to.generation)
 	}
-	s.cold = slices.Clone(s.cold) // Raft snapshots may share the slice even if they do not share s
-	for i := range s.cold {
-		r := &s.cold[i]
-		o := p.ranges[r.object]
-		o.count(s.name, s.rangeBytes(i), 1)
-		p.ranges[r.object] = o
-		r.object = translate(p.from.Group(), p.to.Group(), r.object)
-	}
+	s.cold = p.totals.translated(s.cold) // Raft snapshots may share the slice even if they do not share s
 	return s
 }
 

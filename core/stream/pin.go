@@ -9,8 +9,8 @@ import (
 // (in-memory) bytes even if the stream is deleted or trimmed meanwhile. Pins are local to this node, and never
 // replicated.
 //
-// If a split moves a pinned stream, the split also pins the stream once in the child group's machine, so that the
-// responses can finish there. The responses call Unpin only on the parent's machine, so they never release this extra
+// A split repeats each pin once in the child group's machine, so that the responses can finish there if their stream
+// has moved. The responses call Unpin only on the parent's machine, so they never release this extra
 // pin. The code that runs the child's machine must find such pins with Machine.Pinned, and release them later.
 type pin struct {
 	readers int

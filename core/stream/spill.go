@@ -252,6 +252,9 @@ func (m *Machine) EndSpill(p *Spill) bool {
 			return true
 		}
 		t.sum += idle[0].sum
+		if s.generation != 0 {
+			t.countIdle(s, 1)
+		}
 		l.memory -= int64(s.hot.Size())
 		return false
 	})

@@ -86,10 +86,7 @@ func (m *Machine) split(c *Command) Result {
 	if slices.ContainsFunc(m.movedSlots, func(g MovedSlots) bool { return g.Group == c.Group }) {
 		return Result{}
 	}
-	kept, moved, ok := m.share.Halve()
-	if c.AllSlots {
-		kept, moved, ok = slot.Share{}, m.share, !m.share.Empty()
-	}
+	kept, moved, ok := m.divide(c.AllSlots)
 	switch {
 	case m.child != nil:
 		return Result{Err: ErrSplitting}
@@ -102,6 +99,14 @@ func (m *Machine) split(c *Command) Result {
 	m.moveSlots(other)
 	m.child = newChild(c, other)
 	return Result{}
+}
+
+// divide returns the slots that the group keeps in a split, and those that it gives away. ok is false if it has too few.
+func (m *Machine) divide(all bool) (kept, moved slot.Share, ok bool) {
+	if all {
+		return slot.Share{}, m.share, !m.share.Empty()
+	}
+	return m.share.Halve()
 }
 
 func newChild(c *Command, m *Machine) *Child {

@@ -17,6 +17,8 @@ func TestSplitGroupsBehaveLikeOneModel(t *testing.T) {
 		steps["turn"] = x.turn
 		steps["turn2"] = x.turn
 		steps["split"] = x.split
+		steps["prepare"] = x.prepare
+		steps["prepare2"] = x.prepare
 		steps["done"] = x.splitDone
 		steps["return"] = x.giveBack
 		for range 5 {
@@ -31,6 +33,20 @@ func TestSplitGroupsBehaveLikeOneModel(t *testing.T) {
 
 // turn goes on with another group.
 func (x *experiment) turn(t *rapid.T) { x.replicas = rapid.SampledFrom(x.groups).Draw(t, "group") }
+
+// prepare ends the preparation of the next split, or begins one. So commands, spills and restarts come in between. The twin
+// never prepares.
+func (x *experiment) prepare(t *rapid.T) {
+	if x.preparing == nil {
+		x.preparing = x.machine.BeginPreparation(uint32(len(x.groups)), rapid.IntRange(0, 5).Draw(t, "all") == 0)
+		if x.preparing == nil || rapid.Bool().Draw(t, "later") {
+			return
+		}
+	}
+	x.preparing.Scan(t.Context(), func() {})
+	agree(t, x.machine.EndPreparation(x.preparing), nil)
+	x.preparing = nil
+}
 
 func (x *experiment) split(t *rapid.T) {
 	c := &Command{Op: OpSplit, Group: uint32(len(x.groups)), AllSlots: rapid.IntRange(0, 5).Draw(t, "all") == 0, Voters: []string{"1"}}

@@ -24,6 +24,8 @@ type streamSet struct {
 	count int    // of streams
 	sum   uint64 // sum of the checksums of the streams that have not changed since they were written to the index
 
+	prepared *preparedSplit // nil unless a split is being prepared; it covers the same streams as sum
+
 	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
 	// a change. Stamps let a checkpoint find the streams that have changed since the previous one. If the previous
 	// checkpoint is older than stampFloor, some changes may be missed, so the next one must contain all streams.
@@ -48,7 +50,7 @@ type indexFailure struct{ err error }
 //   - Call refs.release on the result when done with it, to release the index tables.
 func (t *streamSet) frozen() *streamSet {
 	c := *t
-	c.cache, c.refs, c.applying = copyTree(&t.cache), t.disk.retain(), nil
+	c.cache, c.refs, c.applying, c.prepared = copyTree(&t.cache), t.disk.retain(), nil, nil
 	return &c
 }
 
@@ -120,6 +122,7 @@ func (t *streamSet) insert(s *state) {
 func (t *streamSet) replace(old, next *state) {
 	if old.generation == 0 {
 		t.sum -= old.checksum()
+		t.countIdle(old, -1)
 	}
 	t.set(next)
 }

@@ -30,7 +30,10 @@ func (t *streamSet) setDisk(disk *layers) {
 }
 
 // Release releases the machine's index tables. The machine must not be used afterwards, but its snapshots stay valid.
-func (m *Machine) Release() { m.streams.refs.release() }
+func (m *Machine) Release() {
+	m.streams.dropPreparation()
+	m.streams.refs.release()
+}
 
 // Release releases the snapshot's index tables. The snapshot's streams must not be read afterwards. Release is
 // idempotent.

@@ -151,11 +151,16 @@ func (all *overheads) count(bucket string, o Overhead, sign int64) {
 // the stream's attributes, and on whether the stream is soft-deleted. To change either, call countStream with -1 before
 // the change, and with 1 after it.
 func (all *overheads) countStream(s *state, sign int64) {
+	all.count(s.name.Bucket(), s.overhead(), sign)
+}
+
+// overhead returns what a stream adds to its bucket's Overhead.
+func (s *state) overhead() Overhead {
 	o := Overhead{MetadataBytes: int64(len(s.attributes()))}
 	if s.deleted && !s.name.isInternal() {
 		o.DeletedStreams = 1
 	}
-	all.count(s.name.Bucket(), o, sign)
+	return o
 }
 
 // countEntry adds the size of a subscription's metadata entry to the Overhead of its bucket, or subtracts it if sign
