@@ -209,7 +209,7 @@ func (n *Node) wire(id datadir.NodeIdentity) error {
 			n.store.checkpointed = n.indexer.cache.Wake // see behindStore
 		}
 	}
-	n.wireStreams()
+	n.wireStreams(slots)
 	n.wireBuckets()
 	n.wireHost(id, slots)
 	return nil
@@ -220,7 +220,7 @@ func (n *Node) phase() float64 { return n.options.phase(n.directory.Identity().N
 func (n *Node) ceiling() ceiling { return ceiling{&n.options, n.store.budget, n.indexer} }
 
 // wireStreams builds the parts that read, write, fork and expire streams.
-func (n *Node) wireStreams() {
+func (n *Node) wireStreams(slots *routing.Table) {
 	o := &n.options
 	n.memory = &memory{
 		budget: n.store.budget, cache: n.indexer.cache, maxEntries: max(o.Budgets.Streams, o.Watermarks.Reject/entryBytes+2*int64(o.CacheStreams)),
@@ -245,7 +245,9 @@ func (n *Node) wireStreams() {
 		resolver: fork.Resolver{Streams: n.reader, Memory: n.memory, Clustered: o.Cluster != nil}, maxProducers: o.MaxProducers,
 	}
 	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
-	n.responder = &responder{groups: n.groups, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter}
+	n.responder = &responder{
+		groups: n.groups, slots: slots, proposer: n.proposer, memory: n.memory, reader: n.reader, forks: n.forks, admitter: admitter,
+	}
 	n.Reader, n.Seeker, n.Writer = configured.NewFolds(n.reader), n.reader, n.writer
 }
 

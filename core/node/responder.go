@@ -9,12 +9,14 @@ import (
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/group"
+	"ursula/core/routing"
 	"ursula/core/stream"
 )
 
 // responder implements forward.Node: it answers the calls of other nodes from the local replicas.
 type responder struct {
 	groups   *replica.Set
+	slots    *routing.Table
 	proposer *proposer
 	memory   *memory
 	reader   *reader
@@ -100,6 +102,21 @@ func (p *responder) ReleaseHere(ctx context.Context, id uint32, node string) (gr
 
 // AgreeToVote implements forward.Node. The leader asks before it promotes this node.
 func (p *responder) AgreeToVote(id uint32) error { return mayVote(p.groups, id) }
+
+// PreparedToSplit implements forward.Node.
+func (p *responder) PreparedToSplit(id uint32) (err error) {
+	g := p.groups.Get(id)
+	if g == nil {
+		return nil
+	}
+	plan := p.slots.Planned(id)
+	g.View(func(m *stream.Machine) {
+		if m.HasTables() && (plan.Into == 0 || !m.Prepared(plan.Into, plan.All)) { // the plan may still be on its way
+			err = fmt.Errorf("the node has not counted the streams of group %d yet", id)
+		}
+	})
+	return err
+}
 
 // mayVote returns nil if the node has a replica that is ready to vote, keeps it, and can do without its parent.
 func mayVote(groups *replica.Set, id uint32) error {

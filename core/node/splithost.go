@@ -2,11 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"ursula/core/base/buggify"
+	"ursula/core/base/pacer"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
@@ -27,6 +29,34 @@ func (h splitHost) SplitState(id uint32) (p routing.Parent, ok bool) {
 		})
 	}
 	return p, g != nil
+}
+
+// PrepareSplit implements routing.Host.
+func (h splitHost) PrepareSplit(ctx context.Context, parent, child uint32, all bool) error {
+	g := h.groups.Get(parent)
+	if g == nil {
+		return replica.ErrNotHere
+	}
+	job := h.o.Pacer.Begin(pacer.Index, g.Engine.Replica().IndexBytes(), nil)
+	defer job.End()
+	err := g.Engine.Replica().PrepareSplit(ctx, child, all, job.Yield)
+	if errors.Is(err, stream.ErrIndex) {
+		return nil // the indexer reports and repairs the damage, and SplitState keeps the split waiting meanwhile
+	}
+	return err
+}
+
+// preparedWait limits the wait for a voter's answer to forward.Prepared.
+const preparedWait = time.Second
+
+// OthersPreparing implements routing.Host. A voter that is down, or of release 0.7 or earlier, does not answer.
+func (h splitHost) OthersPreparing(ctx context.Context, parent uint32) bool {
+	g := h.groups.Get(parent)
+	return g != nil && h.o.Cluster != nil && slices.ContainsFunc(g.Raft.Voters(), func(id string) bool {
+		ctx, cancel := context.WithTimeout(ctx, preparedWait)
+		defer cancel()
+		return id != h.id.NodeID && errors.Is(forward.Prepared(ctx, h.o.Cluster.Calls, id, parent), forward.ErrRefused)
+	})
 }
 
 // BeginSplit implements routing.Host.

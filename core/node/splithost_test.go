@@ -73,3 +73,33 @@ func TestAStandaloneNodeRefusesToStartWithoutAChild(t *testing.T) {
 		}
 	})
 }
+
+// Every voter counts its idle streams before the split's entry, and all get the same totals.
+func TestIdleStreamsAreCountedBeforeASplit(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		writeIdle(t, c.peers[0].Node)
+		for _, p := range c.peers {
+			if err := p.indexer.spill(p.groups.Get(1), false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		host := splitHost{c.peers[0].host}
+		if !host.OthersPreparing(t.Context(), 1) {
+			t.Error("voters with an index say that they are prepared for a split of which they know nothing")
+		}
+		began := time.Now()
+		child := c.split(1, false)
+		for !host.slots.HasSplit(1, child) {
+			if time.Sleep(100 * time.Millisecond); time.Since(began) >= 30*time.Second {
+				t.Fatal("the leader waits although the other voters have had time to prepare")
+			}
+		}
+		checkIdle(t, c.peers[0].Node)
+		wantEqualReplicas(t, c)
+		for _, p := range c.peers {
+			if streams := p.Stats().Streams; streams != idleStreams {
+				t.Errorf("node %s counts %d streams, want %d", p.id, streams, idleStreams)
+			}
+		}
+	})
+}

@@ -32,6 +32,11 @@ type Parent struct {
 type Host interface {
 	// SplitState describes the replica of a group; ok is false if there is none.
 	SplitState(group uint32) (p Parent, ok bool)
+	// PrepareSplit counts the idle streams that a split will move, so that the replica does not pause for that. It
+	// returns at once if that has been done.
+	PrepareSplit(ctx context.Context, parent, child uint32, all bool) error
+	// OthersPreparing reports whether another voter of a group says that it has not finished PrepareSplit.
+	OthersPreparing(ctx context.Context, parent uint32) bool
 	// BeginSplit proposes that a group which this node leads gives half or all of its slots to a child.
 	BeginSplit(ctx context.Context, parent, child uint32, all bool) error
 	// OpenChild opens this node's replica of a child, if it is to have one and has none yet.
@@ -147,6 +152,10 @@ func (s *Splitter) Wake(group uint32) { s.pending.Mark(group) }
 const (
 	splitPoll     = 100 * time.Millisecond // between two steps of a split
 	publishedPoll = time.Second            // between two reads of the object store
+
+	// othersWait is how long a prepared leader waits for the other voters, which began at about the same time. One that
+	// takes longer pauses while it applies the split, but must not keep the group from splitting.
+	othersWait = time.Minute
 )
 
 var errUnpublished = errors.New("readers of the object store do not know the new group yet")
@@ -179,6 +188,7 @@ func (s *Splitter) Run(ctx context.Context) {
 // drive takes the steps of a group's splits until ctx ends.
 func (s *Splitter) drive(ctx context.Context, id uint32, woken <-chan struct{}) {
 	var again <-chan time.Time
+	var waiting wait
 	for {
 		select {
 		case <-ctx.Done():
@@ -186,7 +196,7 @@ func (s *Splitter) drive(ctx context.Context, id uint32, woken <-chan struct{}) 
 		case <-woken:
 		case <-again:
 		}
-		switch done, err := s.step(ctx, id); {
+		switch done, err := s.step(ctx, id, &waiting); {
 		case done || ctx.Err() != nil:
 			again = nil
 		case errors.Is(err, errUnpublished):
@@ -200,30 +210,44 @@ func (s *Splitter) drive(ctx context.Context, id uint32, woken <-chan struct{}) 
 	}
 }
 
-// step takes the next step of a group's split. done is true if no split is planned or in progress.
-func (s *Splitter) step(ctx context.Context, id uint32) (done bool, err error) {
-	p, ok := s.o.Host.SplitState(id)
-	var plan Group
-	if m := s.o.Table.Shared(); int(id) < m.Groups() {
-		plan = m.At(id)
+// wait records since when a prepared leader has been waiting to split off a child.
+type wait struct {
+	child uint32
+	since time.Time
+}
+
+// over begins the wait for a child unless it has begun, and reports whether it has lasted for othersWait.
+func (w *wait) over(child uint32) bool {
+	if w.child != child {
+		*w = wait{child, time.Now()}
 	}
+	return time.Since(w.since) >= othersWait
+}
+
+// step takes the next step of a group's split. done is true if no split is planned or in progress.
+func (s *Splitter) step(ctx context.Context, id uint32, waiting *wait) (done bool, err error) {
+	p, ok := s.o.Host.SplitState(id)
+	plan := s.o.Table.Planned(id)
 	if !ok || p.Child == nil && plan.Into == 0 {
 		return true, nil
 	}
 	if p.Child != nil {
-		if err := s.o.Host.OpenChild(ctx, id, p.Child); err != nil {
-			return false, err
-		}
+		err = s.o.Host.OpenChild(ctx, id, p.Child)
+	} else if !slices.Contains(p.Children, plan.Into) {
+		err = s.o.Host.PrepareSplit(ctx, id, plan.Into, plan.All)
+		p, _ = s.o.Host.SplitState(id) // that may have taken long
 	}
 	switch {
-	case !p.Leads:
-		return false, nil
+	case err != nil || !p.Leads:
+		return false, err
 	case p.Child != nil:
 		return false, s.finish(ctx, id, p.Child.Group)
 	case slices.Contains(p.Children, plan.Into): // an earlier leader failed to record it
 		return false, s.record(ctx, id, plan.Into)
 	case int(id) >= s.o.Table.Shared().Initial() && !s.o.Published(ctx, id):
 		return false, errUnpublished // its child's root would precede its own, and a restore would find no root for its slots
+	case !waiting.over(plan.Into) && s.o.Host.OthersPreparing(ctx, id):
+		return false, nil
 	}
 	return false, s.o.Host.BeginSplit(ctx, id, plan.Into, plan.All)
 }

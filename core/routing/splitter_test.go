@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ursula/core/stream"
 )
@@ -18,6 +19,7 @@ type lone struct {
 	parent            Parent
 	stored, published bool
 	opened            bool
+	prepared, others  bool // this replica has counted its streams; other voters are still counting
 }
 
 func (l *lone) Next(ctx context.Context, _ uint64) ([]byte, uint64, error) { return nil, 0, ctx.Err() }
@@ -32,6 +34,13 @@ func (l *lone) Update(_ context.Context, change func([]byte) ([]byte, error)) er
 
 func (l *lone) SplitState(uint32) (Parent, bool)         { return l.parent, true }
 func (l *lone) StoredByAll(context.Context, uint32) bool { return l.stored }
+
+func (l *lone) OthersPreparing(context.Context, uint32) bool { return l.others }
+
+func (l *lone) PrepareSplit(context.Context, uint32, uint32, bool) error {
+	l.prepared = true
+	return nil
+}
 
 func (l *lone) BeginSplit(_ context.Context, _, child uint32, _ bool) error {
 	l.parent.Child, l.parent.Children = &stream.Child{Group: child}, append(l.parent.Children, child)
@@ -79,7 +88,7 @@ func TestASplitWaitsForTheDisksAndThenForTheObjectStore(t *testing.T) {
 	}
 	steps := func() (done bool, err error) {
 		for range 3 {
-			done, err = s.step(t.Context(), 0)
+			done, err = s.step(t.Context(), 0, new(wait))
 		}
 		return done, err
 	}
@@ -102,6 +111,36 @@ func TestASplitWaitsForTheDisksAndThenForTheObjectStore(t *testing.T) {
 	}
 }
 
+func TestASplitWaitsForTheVotersThatPrepare(t *testing.T) {
+	for name, c := range map[string]struct {
+		leads, others bool
+		after         time.Duration
+		splits        bool
+	}{
+		"a follower only prepares":      {false, false, 0, false},
+		"all are prepared":              {true, false, 0, true},
+		"another voter is still at it":  {true, true, othersWait - time.Second, false},
+		"another voter takes very long": {true, true, othersWait, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			host := &lone{parent: Parent{Leads: c.leads}, others: c.others}
+			table, err := OpenTable(nil, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s := NewSplitter(SplitterOptions{Table: table, Record: host, Host: host, Rerouted: func(uint32) {}})
+			_, planned := s.Split(t.Context(), 0, false)
+			var waiting wait
+			_, first := s.step(t.Context(), 0, &waiting)
+			time.Sleep(c.after)
+			_, second := s.step(t.Context(), 0, &waiting)
+			if err, split := errors.Join(planned, first, second), host.parent.Child != nil; err != nil || !host.prepared || split != c.splits {
+				t.Errorf("%s: prepared is %t and split %t, want true and %t: %v", name, host.prepared, split, c.splits, err)
+			}
+		})
+	}
+}
+
 // several is a Host whose groups have the state that a test gives them.
 type several struct {
 	lone
@@ -114,6 +153,8 @@ func (h *several) SplitState(group uint32) (Parent, bool) {
 	parent, ok := p.(Parent)
 	return parent, ok
 }
+
+func (h *several) PrepareSplit(context.Context, uint32, uint32, bool) error { return nil }
 
 func (h *several) OpenChild(_ context.Context, parent uint32, child *stream.Child) error {
 	if parent != 0 {

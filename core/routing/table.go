@@ -53,6 +53,14 @@ func (t *Table) Map() *Map { return t.current.Load() }
 // Shared returns the newest version of the cluster's record that this node has read.
 func (t *Table) Shared() *Map { return t.shared.Load() }
 
+// Planned returns a group as the shared map has it. Its Into is 0 unless a split of it is planned.
+func (t *Table) Planned(group uint32) Group {
+	if m := t.Shared(); int(group) < m.Groups() {
+		return m.At(group)
+	}
+	return Group{}
+}
+
 // HasSplit reports whether the shared map says that a parent has given slots to a child.
 func (t *Table) HasSplit(parent, child uint32) bool {
 	return t.Shared().hasSplit(parent, child)

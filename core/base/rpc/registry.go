@@ -55,6 +55,7 @@ const (
 	Release    Method = 25 // allow the caller to drop its replica
 	Agree      Method = 26 // agree to vote in a group
 	ProposeAll Method = 27 // apply several commands in order as the leader, if that needs no waiting
+	Prepared   Method = 29 // report whether the callee is prepared for the planned split of a group
 )
 
 // Service identifies what a stream between two processes carries. Its value is part of the wire format.
@@ -106,6 +107,7 @@ const (
 	third  = "0.3"
 	fourth = "0.4"
 	fifth  = "0.5"
+	eighth = "0.8"
 )
 
 // Entry describes a method or a service.
@@ -144,6 +146,7 @@ func methods() map[Method]Entry {
 		Release:      {"release", Nodes, second},
 		Agree:        {"agree", Nodes, second},
 		ProposeAll:   {"propose all", Nodes | Edges, fourth},
+		Prepared:     {"prepared", Nodes, eighth},
 		Scrub:        {"scrub", Nodes, third},
 		Sync:         {"sync", Nodes | Edges, third},
 		Vitals:       {"vitals", Nodes, fifth},

@@ -203,6 +203,9 @@ func (n *fakeNode) ReleaseHere(_ context.Context, _ uint32, node string) (p grou
 	return group.Position{Term: 3, Commit: uint64(len(node))}, nil
 }
 
+// PreparedToSplit implements forward.Node.
+func (n *fakeNode) PreparedToSplit(uint32) error { return n.refuses }
+
 // AgreeToVote implements forward.Node.
 func (n *fakeNode) AgreeToVote(uint32) error { return n.refuses }
 

@@ -91,6 +91,9 @@ type Node interface {
 	// AgreeToVote returns nil if the leader may promote this node to a voter of the group. For that, this node must
 	// have a replica that is ready to vote and is not being dropped.
 	AgreeToVote(group uint32) error
+	// PreparedToSplit returns an error if this node's replica would still have to read its index to apply the group's
+	// planned split.
+	PreparedToSplit(group uint32) error
 	// Clock returns this node's time in Unix milliseconds.
 	Clock() int64
 }

@@ -295,16 +295,17 @@ func (r *Remote) find(refusedBy string) (leader string, err error) {
 	return leader, nil
 }
 
-// consent is the response to one of two calls that ask for permission:
+// consent is the response to one of three calls that ask for permission:
 //   - With rpc.Release, a node asks the group's leader whether it may drop its own replica.
 //   - With rpc.Agree, the leader asks a learner whether it may promote that learner to a voter.
+//   - With rpc.Prepared, the leader asks a voter whether it may propose the group's planned split.
 type consent struct {
 	Refused string `json:"refused,omitempty"` // the reason for a refusal; empty if the node agrees
 	Term    uint64 `json:"term,omitempty"`    // for rpc.Release: the term of a committed entry
 	Index   uint64 `json:"index,omitempty"`   // for rpc.Release: the index of that entry
 }
 
-// ErrRefused reports that another node has refused a Release or Agree request.
+// ErrRefused reports that another node has refused a Release, Agree or Prepared request.
 var ErrRefused = errors.New("refused")
 
 // Release asks the group's leader whether this node may drop its replica. If so, it returns the leader's commit
@@ -319,6 +320,13 @@ func (r *Remote) Release(ctx context.Context) (group.Position, error) {
 // Agree asks the given node whether it may be promoted to a voter of the group id. It returns nil if the node agrees.
 func Agree(ctx context.Context, calls rpc.Caller, node string, id uint32) error {
 	_, err := askConsent(ctx, calls, node, rpc.Agree, id)
+	return err
+}
+
+// Prepared asks the given node whether it is prepared for the planned split of the group id. The error wraps ErrRefused
+// if the node needs more time.
+func Prepared(ctx context.Context, calls rpc.Caller, node string, id uint32) error {
+	_, err := askConsent(ctx, calls, node, rpc.Prepared, id)
 	return err
 }
 
@@ -350,7 +358,15 @@ func (s *Server) Agree(payload []byte) ([]byte, error) {
 	return encodeConsent(consent{}, s.node.AgreeToVote(binary.LittleEndian.Uint32(payload)))
 }
 
-// encodeConsent encodes the response to rpc.Release or rpc.Agree. An error from wireErrors is sent with its status
+// Prepared answers rpc.Prepared.
+func (s *Server) Prepared(payload []byte) ([]byte, error) {
+	if len(payload) != groupBytes {
+		return nil, errWire
+	}
+	return encodeConsent(consent{}, s.node.PreparedToSplit(binary.LittleEndian.Uint32(payload)))
+}
+
+// encodeConsent encodes the response to a call that asks for permission. An error from wireErrors is sent with its status
 // byte, so that the caller can recognize it and retry. Any other error is sent as text in consent.Refused.
 func encodeConsent(c consent, err error) ([]byte, error) {
 	if err != nil && statusOf(err) != 0 {

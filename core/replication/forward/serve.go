@@ -106,7 +106,10 @@ var _ group.Engine = (*Engine)(nil)
 
 // Methods lists the calls that a Server answers.
 func Methods() []rpc.Method {
-	return []rpc.Method{rpc.Propose, rpc.ReadIndex, rpc.Advance, rpc.Drive, rpc.Hear, rpc.Plan, rpc.List, rpc.Leader, rpc.Release, rpc.Agree, rpc.ProposeAll}
+	return []rpc.Method{
+		rpc.Propose, rpc.ReadIndex, rpc.Advance, rpc.Drive, rpc.Hear, rpc.Plan, rpc.List, rpc.Leader, rpc.Release, rpc.Agree,
+		rpc.ProposeAll, rpc.Prepared,
+	}
 }
 
 // Answer dispatches a call from another node to the handler for method m.
@@ -134,6 +137,8 @@ func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload 
 		return s.Release(ctx, from, payload)
 	case rpc.Agree:
 		return s.Agree(payload)
+	case rpc.Prepared:
+		return s.Prepared(payload)
 	}
 	return nil, fmt.Errorf("%w: method %d", errWire, m)
 }

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"sync/atomic"
 
 	"ursula/core/base/dirty"
@@ -228,4 +229,17 @@ func (r *Replica) Spill(o stream.SpillOptions) error {
 			return err
 		}
 	}
+}
+
+// PrepareSplit counts the idle streams that a split will move (see stream.SplitPreparation), and calls yield between
+// them. The replica keeps serving meanwhile. If its state is replaced or split, it may be unprepared despite a nil error.
+// Calls must not overlap.
+func (r *Replica) PrepareSplit(ctx context.Context, child uint32, all bool, yield func()) (err error) {
+	var p *stream.SplitPreparation
+	r.Maintain(func(m *stream.Machine) { p = m.BeginPreparation(child, all) })
+	if p != nil {
+		p.Scan(ctx, yield)
+		r.Maintain(func(m *stream.Machine) { err = m.EndPreparation(p) })
+	}
+	return err
 }
