@@ -16,8 +16,8 @@ const (
 )
 
 const (
-	// volumePerStream is the space for each stream of the default limit. An entry takes about 100 bytes in the index, and twice that while
-	// its table is merged. The rest is for producers, attributes, the journal and cold objects.
+	// volumePerStream gives the number of streams that a node takes by default, however large their entries are. It takes
+	// more while their index has room (see node.Options.StreamsFollowDisk).
 	volumePerStream = 2 << 10
 	// minStreams is the default limit on small volumes, and for engines that keep all streams in memory.
 	minStreams = 1_000_000
@@ -37,7 +37,7 @@ func Volume(d Disk, dir string) (v placement.Volume) {
 	return v
 }
 
-// DefaultMaxStreams returns how many streams a node takes by default, given the size of its volume. That is 0 for an engine
+// DefaultMaxStreams returns how many streams a node takes at least by default, given the size of its volume. That is 0 for an engine
 // without an index.
 func DefaultMaxStreams(volume int64) int { return int(max(minStreams, volume/volumePerStream)) }
 

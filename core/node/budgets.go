@@ -40,7 +40,7 @@ func (n *Node) BudgetUses() []BudgetUse {
 	stats := n.Stats()
 	uses := []BudgetUse{
 		{"hot-bytes", stats.Pending, n.options.Watermarks.Reject},
-		{"max-streams", int64(stats.Streams), int64(n.options.MaxStreams)},
+		{"max-streams", int64(stats.Streams), stats.StreamLimit},
 		{"streams in memory", stats.Cached, n.memory.maxEntries},
 	}
 	if cache := n.memory.cache; cache != nil {

@@ -137,7 +137,7 @@ func (e *expiry) expire(ctx context.Context, g *replica.Group, now int64) (found
 // adjustGrace suspends the grace period while the node is over its stream limit or under disk pressure.
 func (e *expiry) adjustGrace() {
 	grace := e.grace
-	if streams, expired := countStreams(e.groups); e.proposer.tooMany(streams+expired) || e.journal.pressure() != "" {
+	if streams, expired := countStreams(e.groups); e.proposer.limit.exceededBy(streams+expired) || e.journal.pressure() != "" {
 		grace = 0
 	}
 	e.proposer.grace.Store(grace.Milliseconds())

@@ -187,7 +187,11 @@ func (n *Node) wire(id datadir.NodeIdentity) error {
 	}
 	n.groups = replica.NewSet(set)
 	n.journal = &journals{groups: n.groups, self: id.NodeID, files: o.FS, dir: o.Dir, watermarks: o.Room, pacer: o.Pacer, loads: make([]atomic.Int64, o.Shards)}
-	n.proposer = &proposer{groups: n.groups, journal: n.journal, references: fork.NewReferences(), now: set.Now, maxStreams: o.MaxStreams}
+	limit := &streamLimit{fixed: int64(o.MaxStreams), groups: n.groups}
+	if o.StreamsFollowDisk && o.Engine.Durable() {
+		limit.space = n.indexUse
+	}
+	n.proposer = &proposer{groups: n.groups, journal: n.journal, references: fork.NewReferences(), now: set.Now, limit: limit}
 	n.proposer.grace.Store(o.ExpiryGrace.Milliseconds())
 	n.store = &objectStore{groups: n.groups, proposer: n.proposer, tracer: o.Tracer, log: o.Logger}
 	n.proposer.store = n.store

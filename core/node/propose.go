@@ -28,7 +28,7 @@ type proposer struct {
 	policy     *buckets.Policy
 	references *fork.References
 	now        func() int64
-	maxStreams int // 0: no limit
+	limit      *streamLimit
 
 	creating atomic.Int64 // creations in progress
 	grace    atomic.Int64 // for how many milliseconds expired streams are kept at the moment
@@ -219,7 +219,9 @@ func (p *proposer) stamp(c *stream.Command) {
 	if c.Op.AddsStream() {
 		more := p.creating.Add(1)
 		streams, _ := countStreams(p.groups)
-		c.Confirm = c.Confirm || p.tooMany(streams+more)
+		// Creations in progress count, so that concurrent ones cannot exceed the limit together. Those of other nodes
+		// count once they have arrived here.
+		c.Confirm = c.Confirm || p.limit.exceededBy(streams+more)
 	}
 	if c.Op == stream.OpExpire && !c.SkipGrace {
 		c.Grace = p.grace.Load()
@@ -233,18 +235,12 @@ func (p *proposer) stamped(op stream.Op) {
 	}
 }
 
-// tooMany reports whether a number of streams exceeds the limit. Creations in progress count, so that concurrent ones
-// cannot exceed it together. Those of other nodes count once they have arrived here.
-func (p *proposer) tooMany(streams int64) bool {
-	return p.maxStreams != 0 && streams > int64(p.maxStreams)
-}
-
 // explainLimit adds the limit and its value to a refusal from the state machine, which knows neither. A refusal that another
 // node has explained already stays as it is.
 func (p *proposer) explainLimit(c *stream.Command, refusal error) error {
 	switch {
 	case refusal == stream.ErrTooManyStreams && c.Confirm:
-		return fmt.Errorf("%w: --max-streams is %d, and all %[2]d are in use on the node", refusal, p.maxStreams)
+		return fmt.Errorf("%w: %s", refusal, p.limit.explain())
 	case refusal == stream.ErrTooManyProducers:
 		return fmt.Errorf("%w: --max-producers is %d, and all %[2]d have written within the last 10 minutes",
 			refusal, cmp.Or(c.Limits.Producers, stream.DefaultMaxProducers))

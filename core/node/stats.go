@@ -21,6 +21,9 @@ type Stats struct {
 	Objects int   // in the object store
 	Cold    int64 // their bytes
 
+	StreamLimit int64 // Streams at which creations are refused; 0 if there is none
+	StreamUsage int64 // percentage of the nearest limit on creations that is used
+
 	Cached  int64 // entries of streams in memory
 	State   int64 // memory of these entries and of subscriptions
 	Index   index.Stats
@@ -42,7 +45,7 @@ type Stats struct {
 // Stats sums the statistics of all parts. It locks every replica briefly, and does not wait for the disk.
 func (n *Node) Stats() Stats {
 	s := Stats{
-		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(),
+		Groups: len(n.groups.All()), ClockJumps: n.expiry.clock.jumps.Load(), StreamLimit: n.proposer.limit.current(),
 		Flush: n.store.flusher.Stats(), Damaged: n.store.reader.Damaged(), Reads: n.store.reader.Stats(),
 	}
 	var backlog int64
@@ -58,6 +61,9 @@ func (n *Node) Stats() Stats {
 			s.Leading++
 			backlog += u.Unflushed
 		}
+	}
+	if s.StreamLimit > 0 {
+		s.StreamUsage = 100 * int64(s.Streams) / s.StreamLimit
 	}
 	n.options.Pacer.SetBacklog(pacer.Flush, backlog) // the flusher cannot count while it waits for the store
 	s.Background = n.options.Pacer.Usage()

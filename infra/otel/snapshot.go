@@ -29,7 +29,6 @@ type Snapshot struct {
 	S3          bool // the object store is in S3
 	KeysMissing bool // no key of the identity provider is known
 
-	StreamLimit     int64 // number of streams at which creations are refused
 	HotLimit        int64 // hot bytes at which appends are refused
 	ConnectionLimit int64
 	Awareness       awareness.Stats

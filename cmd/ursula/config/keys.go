@@ -213,7 +213,7 @@ func groups() []group {
 				func(c *Config) value { return intOf(&c.Limits.Connections) }},
 			{"max-waiters", "maximum number of long-poll and SSE readers (429 if exceeded); lower by default with little memory",
 				func(c *Config) value { return intOf(&c.Limits.Waiters) }},
-			{"max-streams", "maximum number of streams on a node (429 if exceeded); 0: one per 2 KiB of the data volume, and at least a million",
+			{"max-streams", "maximum number of streams on a node (429 if exceeded); 0: as many as the data volume has room for, and at least a million",
 				func(c *Config) value { return intOf(&c.Limits.Streams) }},
 			{"max-producers", "maximum number of idempotent producers tracked per stream; a new one evicts the least recently used, or gets 429 if all wrote within 10 minutes",
 				func(c *Config) value { return intOf(&c.Limits.Producers) }},

@@ -50,6 +50,7 @@ func (s *storage) routeStores(mux *http.ServeMux) {
 
 // prepareNode returns the options for openNode, and creates the parts that they refer to.
 func (s *storage) prepareNode() (node.Options, error) {
+	followDisk := s.config.Limits.Streams == 0
 	shards, err := s.fitVolume()
 	if err != nil {
 		return node.Options{}, err
@@ -60,6 +61,7 @@ func (s *storage) prepareNode() (node.Options, error) {
 	s.createStores(files, s.pacer, s.env.OpenStore)
 	o := s.nodeOptions()
 	o.FS, o.FreeRemoved, o.Pacer, o.Shards, o.Led = files, files.FreeRemoved, s.pacer, shards, s.requestReload
+	o.StreamsFollowDisk = followDisk
 	return o, nil
 }
 
@@ -117,8 +119,8 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 	}
 }
 
-// fitVolume reduces the configured sizes if the data directory's volume is small, and settles the default
-// of --max-streams. It returns the number of journal shards, or 0 to leave that to the node.
+// fitVolume reduces the configured sizes if the data directory's volume is small, and settles the least
+// default of --max-streams. It returns the number of journal shards, or 0 to leave that to the node.
 func (s *storage) fitVolume() (shards int, err error) {
 	c, env, b := &s.config, &s.env, &s.budgets
 	if c.Engine != node.RaftWAL {

@@ -29,7 +29,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 	snapshot := otel.Snapshot{
 		Node: s.node.Stats(), Store: s.stores.Calls.Stats(), Subscriptions: s.role.subscriptionStats(), Health: s.monitor.Metrics(),
 		Ready: s.state.Unready() == "", KeysMissing: s.degraded() != nil,
-		StreamLimit: int64(s.config.Limits.Streams), HotLimit: hotWatermark(&s.config, s.config.Hot.RejectAt),
+		HotLimit:  hotWatermark(&s.config, s.config.Hot.RejectAt),
 		Awareness: s.awareness.Stats(), Violations: s.violations.Counts(),
 		LiveReaders: int64(s.handler.LiveReaders()), TailWatches: int64(s.feed.Watches()), ObjectsToMove: s.stores.Remaining(),
 	}

@@ -1,11 +1,11 @@
 package server
 
 import (
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -78,14 +78,15 @@ func TestMetricsOfARunningServer(t *testing.T) {
 			t.Errorf("%s %s: %d, want %d", row.method, row.target, got, row.status)
 		}
 	}
-	if limit := s.config.Limits.Streams; limit < 1_000_000 {
-		t.Errorf("the default limit is %d streams", limit)
+	least := s.config.Limits.Streams
+	if limit, err := strconv.ParseFloat(scrape(t, s, "ursula_streams_limit"), 64); err != nil || least < 1_000_000 || limit < float64(least) {
+		t.Errorf("the default limit is %v streams, want at least %d and a million: %v", limit, least, err)
 	}
 	const count = "ursula_http_request_duration_seconds_count"
 	for metric, want := range map[string]string{
 		"ursula_groups": "2", "ursula_groups_leading": "2", "ursula_streams": "2", "ursula_live_readers": "0", "ursula_store_s3": "0",
 		"ursula_ready":           "0", // nobody awaits it here
-		"ursula_hot_limit_bytes": "2.68435456e+08", "ursula_streams_limit": fmt.Sprint(float64(s.config.Limits.Streams)),
+		"ursula_hot_limit_bytes": "2.68435456e+08", "ursula_streams_usage_percent": "0",
 		count + `{method="PUT",route="stream",status="2xx"}`:  "2",
 		count + `{method="POST",route="stream",status="2xx"}`: "1",
 		count + `{method="POST",route="stream",status="4xx"}`: "1",

@@ -1,0 +1,88 @@
+package node
+
+import (
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"ursula/core/base/feature"
+	"ursula/core/node/replica"
+)
+
+const (
+	// indexShare is the part of the available space that the index may take, together with a rewrite of its largest
+	// group. The rest is for Raft snapshots, tables that a split still shares, and the growth of existing streams.
+	indexShare = 0.75
+	// minEntrySpace is the least disk space that a further stream is expected to take.
+	minEntrySpace = 128
+	// limitLifetime is how long a computed limit is used. Creations must not each ask the file system.
+	limitLifetime = time.Second
+)
+
+// streamLimit decides how many streams a node may have. Its methods may be called concurrently, and do not block.
+type streamLimit struct {
+	fixed  int64 // Options.MaxStreams; 0: no limit
+	groups *replica.Set
+	space  func() indexUse // nil unless the limit rises above fixed as far as the disk allows
+
+	computed atomic.Pointer[computedLimit]
+}
+
+type computedLimit struct {
+	streams int64
+	at      time.Time
+}
+
+// indexUse describes the disk that holds the stream index.
+type indexUse struct {
+	entries int64 // of streams, including expired ones
+	bytes   int64 // of all tables
+	largest int64 // of one group's tables; the journal refuses entries unless that much stays free
+	free    int64 // apart from what the journal may take
+}
+
+// capacity returns how many entries fit, if further ones are like the present ones and are spread like them.
+func (u indexUse) capacity() int64 {
+	each, rewrite := float64(minEntrySpace), 1.0
+	if u.bytes > 0 {
+		each, rewrite = max(each, float64(u.bytes)/float64(max(u.entries, 1))), min(float64(u.largest)/float64(u.bytes), 1)
+	}
+	return int64(indexShare * float64(u.bytes+u.free) / (1 + rewrite) / each)
+}
+
+// current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams would multiply the groups,
+// and members of earlier releases would refuse them.
+func (l *streamLimit) current() int64 {
+	if l.fixed == 0 || l.space == nil || l.groups.FeatureVersion() < feature.LargeGroups {
+		return l.fixed
+	}
+	last := l.computed.Load()
+	if last == nil || time.Since(last.at) >= limitLifetime {
+		last = &computedLimit{max(l.fixed, l.space().capacity()), time.Now()}
+		l.computed.Store(last)
+	}
+	return last.streams
+}
+
+// exceededBy reports whether a number of streams is above the limit.
+func (l *streamLimit) exceededBy(streams int64) bool {
+	return l.fixed != 0 && streams > l.fixed && streams > l.current()
+}
+
+// explain says which limit a refused creation has met.
+func (l *streamLimit) explain() string {
+	if limit := l.current(); limit != l.fixed {
+		return fmt.Sprintf("the node's disk has room for about %d, which is the default of --max-streams", limit)
+	}
+	return fmt.Sprintf("--max-streams is %d, and all %[1]d are in use on the node", l.fixed)
+}
+
+// indexUse measures the disk of a node with an index. A free space that is unknown counts as none.
+func (n *Node) indexUse() indexUse {
+	streams, expired := countStreams(n.groups)
+	free, _ := n.options.FS.Free(n.options.Dir)
+	return indexUse{
+		entries: streams + expired, bytes: n.indexer.tables.Stats().Bytes, largest: largestIndex(n.groups),
+		free: free - n.options.JournalBytes,
+	}
+}
