@@ -151,11 +151,11 @@ groups:
           summary: "The journal of {{ $labels.instance }} stays at {{ $value | humanize1024 }}B, far above its limit."
           runbook: docs/operate/troubleshooting.md#the-journal-is-too-long
       - alert: UrsulaStreamsNearLimit
-        expr: ursula_streams > 0.9 * ursula_streams_limit
+        expr: ursula_streams_usage_percent > 80
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} streams, 90% of --max-streams."
+          summary: "{{ $labels.instance }} has used {{ $value }}% of a limit on creating streams."
           runbook: docs/operate/troubleshooting.md#too-many-streams
       - alert: UrsulaSubscriptionsFailed
         expr: ursula_subscriptions_failed > 0

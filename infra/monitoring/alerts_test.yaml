@@ -105,6 +105,17 @@ tests:
           - {labels: '{alertname="UrsulaMetricsMissing", job="ursula-agent"}', value: 1}
           - {labels: '{alertname="UrsulaDown", job="ursula-closed"}', value: 1}
 
+  - name: a limit on creating streams is reported well before it is reached
+    interval: 1m
+    input_series:
+      - {series: 'ursula_streams_usage_percent{instance="roomy"}', values: "80x20"}
+      - {series: 'ursula_streams_usage_percent{instance="filling"}', values: "81x20"}
+    promql_expr_test:
+      - expr: sum by (instance) (ALERTS{alertname="UrsulaStreamsNearLimit", alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{instance="filling"}', value: 1}
+
   - name: a Prometheus without any server says so
     interval: 1m
     alert_rule_test:

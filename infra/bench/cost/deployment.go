@@ -26,13 +26,14 @@ func clusterFor(cores float64) Cluster {
 // TestProduction in integration/terraform compares their results, in the manual, with those outputs.
 const (
 	secretPoll    = 4  // seconds between two reads of a secret
-	serverMetrics = 17 // of each node, and of all edges together
+	serverMetrics = 18 // of each node, and of all edges together
+	nodeAlarms    = 18 // of each node
 )
 
 // Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one capacity unit.
 func (p Prices) Fixed(c Cluster) float64 {
 	node := p.Hours*(p.InstanceHour[c.Type]+p.AddressHour) + 10*p.DiskGBMonth + 2*p.Every(secretPoll, p.SecretCall) +
-		(serverMetrics+5)*p.MetricMonth + 17*p.AlarmMonth // a node also reports its disk and its conditions
+		(serverMetrics+5)*p.MetricMonth + nodeAlarms*p.AlarmMonth // a node also reports its disk and its conditions
 	shared := p.Hours*(p.BalancerHour+p.BalancerUnitHour+zones*p.AddressHour) + 3*p.SecretMonth + 3*p.AlarmMonth + p.DashboardMonth
 	if c.Internal {
 		shared += p.InternalBalancer()

@@ -50,6 +50,7 @@ func TestMonthReproducesTheBillOfRelease05(t *testing.T) {
 	p, w := release05(1_000)
 	total := func(streams float64) float64 { _, w := release05(streams); return p.Month(w).Total() }
 	b := p.Month(w)
+	added := zones * ((serverMetrics-14)*p.MetricMonth + (nodeAlarms-11)*p.AlarmMonth) // the monitoring that 0.5 lacked
 	saving := func(change func(*Workload)) float64 {
 		changed := w
 		change(&changed)
@@ -67,7 +68,7 @@ func TestMonthReproducesTheBillOfRelease05(t *testing.T) {
 		{"load balancer units", b.Units, 692},
 		{"S3", b.S3, 23},
 		{"total", b.Total(), 10_310},
-		{"total of 50 million tokens", total(50e6 / p.Seconds() / 30), 199},
+		{"total of 50 million tokens", total(50e6/p.Seconds()/30) - added, 199},
 		{"total of 20,000 streams", total(20_000), 205_000},
 		{"saving of the limit on traces", saving(func(w *Workload) { w.TraceLimit = true }), 3_850},
 		{"saving of gzip", saving(func(w *Workload) { w.Gzip = true }), 1_780},

@@ -1,5 +1,5 @@
-# Alarms on the object store, the invariants, the secrets and the certificates. The collector keeps their metrics and
-# the dashboard shows them, whatever the input metrics lists.
+# Alarms on the object store, the limit on streams, the invariants, the secrets and the certificates. The collector keeps
+# their metrics and the dashboard shows them, whatever the input metrics lists.
 
 locals {
   health_alarms = {
@@ -49,6 +49,14 @@ locals {
       direction = "above"
       threshold = 0
       minutes   = 1
+      edges     = false
+    }
+    "streams" = {
+      text      = "has used over 80% of a limit on creating streams. See docs/operate/troubleshooting.md#too-many-streams."
+      metric    = "ursula_streams_usage_percent"
+      direction = "above"
+      threshold = 80
+      minutes   = 10
       edges     = false
     }
     "invariant" = {
