@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"golang.org/x/sync/errgroup"
 
@@ -35,27 +37,38 @@ func (r subscriptionMetadata) Get(ctx context.Context, home, key string) (value 
 	return e.Value, e.Version, err
 }
 
-// GetAll implements subscription.Metadata. A local replica is confirmed once.
+// GetAll implements subscription.Metadata, with one request. A member that ignores the keys returns all entries that
+// begin like them.
 func (r subscriptionMetadata) GetAll(ctx context.Context, home string, keys []string) ([][]byte, error) {
-	return replica.Find(ctx, r.groups, r.groups.Map().Home(home), func(g *replica.Group) (values [][]byte, err error) {
-		values = make([][]byte, len(keys))
-		if g.Remote != nil {
-			for i := 0; i < len(keys) && err == nil; i++ {
-				values[i], _, err = r.Get(ctx, home, keys[i])
-			}
-			return values, err
+	if len(keys) == 0 {
+		return nil, nil
+	}
+	q := forward.List{Metadata: true, Home: home, Prefix: commonPrefix(keys), Keys: keys}
+	listed, err := r.groups.List(ctx, r.groups.Map().Home(home), q)
+	if err != nil {
+		return nil, err
+	}
+	found := make(map[string][]byte, len(keys))
+	for _, e := range listed.Metadata {
+		found[e.Key] = e.Value
+	}
+	values := make([][]byte, len(keys))
+	for i, key := range keys {
+		values[i] = found[key]
+	}
+	return values, nil
+}
+
+// commonPrefix returns the longest prefix of all keys that is valid UTF-8, which JSON does not change.
+func commonPrefix(keys []string) string {
+	prefix := keys[0]
+	for _, key := range keys[1:] {
+		for !strings.HasPrefix(key, prefix) {
+			_, size := utf8.DecodeLastRuneInString(prefix)
+			prefix = prefix[:len(prefix)-size]
 		}
-		if err := g.Confirm(ctx); err != nil {
-			return nil, replica.Unavailable(err)
-		}
-		g.View(func(m *stream.Machine) {
-			err = m.CheckHome(home)
-			for i, key := range keys {
-				values[i], _ = m.Metadata(key)
-			}
-		})
-		return values, err
-	})
+	}
+	return prefix
 }
 
 // FeatureVersion implements subscription.Metadata.
@@ -190,67 +203,63 @@ func (s subscriptionStreams) ReplacesTrimmed(info *stream.Info) bool {
 	return info.Snapshot != nil && bool(s.policy.Of(info.Name.Bucket()).Yjs) && namespace.IsDocument(info.ContentType)
 }
 
-// Tails implements subscription.Streams. Each group is confirmed once, for all of its
-// streams. Attributes are left out, or they would stay in memory after their entries have moved to the index.
+// maxNamed is the number of streams in one request for tails. It is also that of concurrent Heads, which share their calls.
+const maxNamed = 1024
+
+// Tails implements subscription.Streams. It asks all groups at once, each for all of its streams.
 func (s subscriptionStreams) Tails(ctx context.Context, names []stream.Name) ([]stream.Info, error) {
-	infos := make([]stream.Info, len(names))
 	byGroup := make(map[uint32][]int)
 	for i, name := range names {
 		id := s.groups.GroupOf(name)
 		byGroup[id] = append(byGroup[id], i)
 	}
-	for id, at := range byGroup {
-		ask, err := replica.Through(s.groups, id, func(g *replica.Group) ([]int, error) { return tails(ctx, g, at, names, infos) })
-		if err == nil {
-			err = s.ask(ctx, ask, names, infos)
+	infos, unsettled := make([]stream.Info, len(names)), make([]bool, len(names))
+	all, asking := errgroup.WithContext(ctx)
+	all.SetLimit(replica.GroupsAtOnce)
+	for id, indexes := range byGroup {
+		for at := range slices.Chunk(indexes, maxNamed) {
+			all.Go(func() error {
+				q := forward.List{Prefix: replica.NoName, First: replica.NoName}
+				for _, i := range at {
+					q.Names = append(q.Names, names[i])
+				}
+				listed, err := s.groups.List(asking, id, q)
+				for n, i := range at {
+					if unsettled[i] = len(listed.Heads) != len(at) || listed.Heads[n].Unsettled; !unsettled[i] {
+						infos[i] = listed.Heads[n].Info
+					}
+				}
+				return err
+			})
 		}
-		if err != nil {
-			return nil, err
-		}
+	}
+	if err := all.Wait(); err != nil {
+		return nil, err
+	}
+	if err := s.settle(ctx, unsettled, names, infos); err != nil {
+		return nil, err
 	}
 	return infos, nil
 }
 
-// tails fills in the infos at the given indexes from a local replica. It returns the indexes that need a Head: those of
-// streams that are in another group or on another node, cannot be read, or must be expired first.
-func tails(ctx context.Context, g *replica.Group, at []int, names []stream.Name, infos []stream.Info) (ask []int, err error) {
-	if g.Remote != nil {
-		return at, nil
-	}
-	if err := g.Confirm(ctx); err != nil {
-		return nil, replica.Unavailable(err)
-	}
-	for some := range slices.Chunk(at, replica.MaxListed) {
-		for _, i := range some {
-			if err := g.Fetch(names[i]); err != nil {
-				return nil, err
-			}
+// settle fills in the infos that a group has left open. A member of release 0.7 or earlier leaves all open.
+func (s subscriptionStreams) settle(ctx context.Context, unsettled []bool, names []stream.Name, infos []stream.Info) error {
+	all, ctx := errgroup.WithContext(ctx)
+	all.SetLimit(maxNamed)
+	for i, name := range names {
+		if !unsettled[i] {
+			continue
 		}
-		now := g.Now()
-		g.View(func(m *stream.Machine) {
-			for _, i := range some {
-				var err error
-				if infos[i], err = m.Stat(names[i], now); err == nil {
-					infos[i].Touched, infos[i].Attributes = m.Touched(names[i]), ""
-				}
-				if m.NeedsExpire(names[i], now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex) {
-					ask = append(ask, i)
-				}
+		all.Go(func() error {
+			info, err := s.reader.Head(ctx, name)
+			if errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) {
+				return nil
 			}
+			infos[i], infos[i].Attributes = info, ""
+			return err
 		})
 	}
-	return ask, nil
-}
-
-func (s subscriptionStreams) ask(ctx context.Context, at []int, names []stream.Name, infos []stream.Info) error {
-	for _, i := range at {
-		info, err := s.reader.Head(ctx, names[i])
-		if err != nil && !errors.Is(err, stream.ErrNotFound) && !errors.Is(err, stream.ErrGone) {
-			return err
-		}
-		infos[i], infos[i].Attributes = info, ""
-	}
-	return nil
+	return all.Wait()
 }
 
 // Each implements subscription.Streams.

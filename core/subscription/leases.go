@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"ursula/core/base/backoff"
 	"ursula/core/stream"
 	"ursula/core/subscription/keys"
@@ -225,10 +227,8 @@ func (l leases) apply(ctx context.Context, d *draft, r Report) (p Progress, comm
 	if _, err := d.read(ctx, r.streams()); err != nil {
 		return p, nil, err
 	}
-	for _, ack := range r.Acks {
-		if err := stageAck(ctx, d, ack); err != nil {
-			return p, nil, err
-		}
+	if err := stageAcks(ctx, d, r.Acks); err != nil {
+		return p, nil, err
 	}
 	for _, a := range r.Attempts {
 		offset, err := stream.ParseOffset(a.Offset)
@@ -292,30 +292,70 @@ func authorize(head wake.Subscription, grant keys.Grant, r Report) error {
 	return cmp.Or(head.Fence(grant.Generation, grant.WakeID), head.Fence(r.Generation, r.WakeID))
 }
 
-// stageAck stages an ack whose link and tail have been read.
-func stageAck(ctx context.Context, d *draft, ack Ack) error {
-	offset, err := stream.ParseOffset(ack.Offset)
-	if err != nil {
-		return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
-	}
-	path := wake.NormalisePath(ack.Stream)
-	if _, ok := d.Links.Get(path); !ok && d.MayBeMarked(path) {
-		if err := d.readUnlinked(ctx, []string{path}); err != nil {
-			return err
+// stageAcks stages acks whose links and tails have been read. It returns the error of the first one that is refused.
+func stageAcks(ctx context.Context, d *draft, acks []Ack) error {
+	var unlinked []string
+	for _, ack := range acks {
+		path := wake.NormalisePath(ack.Stream)
+		if _, err := nameOf(d.Head, path); err != nil || !d.MayBeMarked(path) {
+			continue
+		}
+		if _, ok := d.Links.Get(path); !ok {
+			unlinked = append(unlinked, path)
 		}
 	}
-	inJSON, refusal := d.Ack(path, offset, ack.Closed, d.store.options.now())
-	if inJSON {
-		err = d.store.streams.Check(ctx, d.Tails[path].Name, offset)
-	}
-	switch {
-	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone), errors.Is(err, stream.ErrForeignOffset):
-	// It was deleted after its tail was read. The cursor is that of the deleted stream, so moving it does no harm.
-	case errors.Is(err, stream.ErrTrimmed): // since the worker read it; the next wake skips to a message that is left
-	case errors.Is(err, stream.ErrOffset):
-		return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
-	case err != nil:
+	if err := d.readUnlinked(ctx, unlinked); err != nil {
 		return err
 	}
-	return refusal
+	var checks errgroup.Group // concurrent, because each may ask another node
+	checks.SetLimit(checksAtOnce)
+	errs := make([]error, len(acks))
+	var refusal error
+	for i, ack := range acks {
+		var check func() error
+		if check, refusal = stageAck(ctx, d, ack); check != nil {
+			checks.Go(func() error { errs[i] = check(); return nil })
+		}
+		if refusal != nil {
+			break
+		}
+	}
+	_ = checks.Wait()
+	return cmp.Or(cmp.Or(errs...), refusal)
+}
+
+// checksAtOnce limits the concurrent calls of Streams.Check for one report. Each may hold a piece of a page.
+const checksAtOnce = 256
+
+// stageAck stages an ack. If its offset may lie inside a message, it returns a check, which does not use the draft.
+func stageAck(ctx context.Context, d *draft, ack Ack) (check func() error, err error) {
+	offset, err := stream.ParseOffset(ack.Offset)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
+	}
+	path := wake.NormalisePath(ack.Stream)
+	if _, ok := d.Links.Get(path); !ok && d.MayBeMarked(path) { // an earlier ack may have dropped the link
+		if err := d.readUnlinked(ctx, []string{path}); err != nil {
+			return nil, err
+		}
+	}
+	inJSON, err := d.Ack(path, offset, ack.Closed, d.store.options.now())
+	if name := d.Tails[path].Name; inJSON {
+		check = func() error { return checkOffset(ctx, d.store.streams, name, offset) }
+	}
+	return check, err
+}
+
+// checkOffset refuses an offset inside a JSON message.
+func checkOffset(ctx context.Context, streams Streams, name stream.Name, offset stream.Offset) error {
+	switch err := streams.Check(ctx, name, offset); {
+	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone), errors.Is(err, stream.ErrForeignOffset):
+		return nil // It was deleted after its tail was read. The cursor is that of the deleted stream, so moving it does no harm.
+	case errors.Is(err, stream.ErrTrimmed):
+		return nil // since the worker read it; the next wake skips to a message that is left
+	case errors.Is(err, stream.ErrOffset):
+		return fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
+	default:
+		return err
+	}
 }

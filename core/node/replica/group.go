@@ -12,6 +12,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -225,16 +226,17 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	if err := g.Confirm(ctx); err != nil {
 		return listed, Unavailable(err)
 	}
+	if len(q.Names) > 0 {
+		listed.Heads, err = g.heads(q.Names)
+		return listed, err
+	}
 	if !q.Metadata && q.Bucket == "" && q.Leftovers == "" && q.ForksOf == "" {
 		return g.Streams(q.Prefix, q.First, q.Limit)
 	}
 	g.View(func(m *stream.Machine) {
 		if q.Metadata {
 			err = m.CheckHome(q.Home)
-			m.EachMetadata(q.Prefix, func(key string, value []byte, version uint64) bool {
-				listed.Metadata = append(listed.Metadata, forward.Entry{Key: key, Value: value, Version: version})
-				return true
-			})
+			listed.Metadata = entries(m, q.Prefix, q.Keys)
 			return
 		}
 		listed.Children = Children(m)
@@ -249,6 +251,47 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 		err = Unavailable(m.Err())
 	})
 	return listed, err
+}
+
+// entries returns the metadata entries that have one of the keys, or without keys those that have the prefix.
+func entries(m *stream.Machine, prefix string, keys []string) (found []forward.Entry) {
+	for _, key := range keys {
+		if value, version := m.Metadata(key); version != 0 {
+			found = append(found, forward.Entry{Key: key, Value: value, Version: version})
+		}
+	}
+	if len(keys) == 0 {
+		m.EachMetadata(prefix, func(key string, value []byte, version uint64) bool {
+			found = append(found, forward.Entry{Key: key, Value: value, Version: version})
+			return true
+		})
+	}
+	return found
+}
+
+// heads returns the state of each stream. Attributes are left out, or they would stay in memory after their entries
+// have moved to the index.
+func (g *Group) heads(names []stream.Name) ([]forward.Head, error) {
+	heads := make([]forward.Head, 0, len(names))
+	for some := range slices.Chunk(names, MaxListed) {
+		for _, name := range some {
+			if err := g.Fetch(name); err != nil {
+				return nil, err
+			}
+		}
+		now := g.Now()
+		g.View(func(m *stream.Machine) {
+			for _, name := range some {
+				info, err := m.Stat(name, now)
+				if err == nil {
+					info.Touched, info.Attributes = m.Touched(name), ""
+				}
+				unsettled := m.NeedsExpire(name, now) || errors.Is(err, stream.ErrMoved) || errors.Is(err, stream.ErrIndex)
+				heads = append(heads, forward.Head{Info: info, Unsettled: unsettled})
+			}
+		})
+	}
+	return heads, nil
 }
 
 // Streams lists the replica's streams whose names begin with prefix, in order, from first on. It returns fewer than

@@ -81,7 +81,7 @@ func (g *Group) othersAnswer(ctx context.Context) bool {
 	others := g.set.Route(g.ID).Remote
 	_, err := others.Leader(ctx)
 	if err == nil {
-		_, err = others.List(ctx, forward.List{Metadata: true, Prefix: noName})
+		_, err = others.List(ctx, forward.List{Metadata: true, Prefix: NoName})
 	}
 	return err == nil
 }

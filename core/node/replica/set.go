@@ -360,8 +360,8 @@ func (s *Set) Walk(ctx context.Context, visit func(ctx context.Context, id uint3
 	return all.Wait()
 }
 
-// noName is the prefix of no stream and of no metadata entry.
-const noName = "\xff"
+// NoName is the prefix of no stream and of no metadata entry.
+const NoName = "\xff"
 
 // ForAll calls do for all groups, concurrently. If a group splits meanwhile, either do is called for the child too, or the
 // split comes after the call for the parent.
@@ -370,7 +370,7 @@ func (s *Set) ForAll(ctx context.Context, do func(ctx context.Context, id uint32
 		if err := do(ctx, id); err != nil {
 			return nil, err
 		}
-		listed, err := s.List(ctx, id, forward.List{Prefix: noName, First: noName})
+		listed, err := s.List(ctx, id, forward.List{Prefix: NoName, First: NoName})
 		return listed.Children, err
 	})
 }

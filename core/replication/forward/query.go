@@ -75,6 +75,11 @@ type List struct {
 	//   - ForksOf lists the forks in other buckets whose source is in this bucket (stream.Machine.ForeignForks).
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
+
+	// Names asks for Listed.Heads in place of a listing. Releases up to 0.7 ignore it, and answer without Heads.
+	Names []stream.Name `json:"names,omitempty"`
+	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it, and return all.
+	Keys []string `json:"keys,omitempty"`
 }
 
 // Listed is an answer to List.
@@ -84,6 +89,14 @@ type Listed struct {
 	Children []uint32      `json:"given,omitempty"` // groups that were split off from this one
 
 	Usage *stream.BucketUsage `json:"usage,omitempty"`
+	Heads []Head              `json:"heads,omitempty"` // one for each of List.Names
+}
+
+// Head is the state of a stream that was asked for by name.
+type Head struct {
+	Info stream.Info `json:"info,omitzero"` // without attributes; zero if clients cannot read the stream
+	// Unsettled means that only a Query can tell: the stream is in another group, cannot be read, or must be expired first.
+	Unsettled bool `json:"unsettled,omitempty"`
 }
 
 // Entry is a metadata entry of a group's state.
