@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sort"
 	"unicode/utf8"
 
 	"ursula/core/cold/coldobject"
@@ -49,11 +48,11 @@ func (t *Table) Size() (size uint64) {
 
 // find returns the only block that can contain the given name.
 func (t *Table) find(name string) (Block, bool) {
-	after := sort.Search(len(t.Blocks), func(i int) bool { return t.Blocks[i].First > name })
-	if after == 0 {
+	i := t.BlockOf(name)
+	if i < 0 {
 		return Block{}, false
 	}
-	return t.Blocks[after-1], true
+	return t.Blocks[i], true
 }
 
 // These types are the JSON form of a Table. A root can have thousands of blocks, and most directly follow one another
