@@ -175,6 +175,7 @@ func NewFlusher(o Options) *Flusher {
 	}
 	f.sweeper = &sweeper{
 		store: o.Store, manifest: o.Manifest, reader: o.Reader, replicas: f.replicas, scanEvery: o.ScanEvery, count: &f.count, inspector: f.inspector,
+		reclaim: f.reclaimer.reclaim,
 		proceed: f.sweepTurn.proceed, kick: f.Kick, puts: &f.uploads.puts, deletes: storeBackoff{log: o.Logger}, violations: o.Violations,
 	}
 	f.scrubber = &scrubber{

@@ -349,3 +349,30 @@ func TestGateTakesNoDeletedBackupForDamaged(t *testing.T) {
 		}
 	})
 }
+
+// longListing takes a second for each object.
+type longListing struct{ objstore.Store }
+
+func (s longListing) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for object, err := range s.Store.List(ctx, prefix) {
+			if time.Sleep(time.Second); !yield(object, err) {
+				return
+			}
+		}
+	}
+}
+
+func TestFlushesGoOnDuringAScanForOrphans(t *testing.T) {
+	inWorlds(t, []string{"new leader"}, func(t *testing.T, w *world, _ string) {
+		w.create("v1/a", string(record(1, 150_000))) // in 15 objects
+		pass(testInterval)
+		w.restartWith(t, longListing{w.store}, time.Hour)
+		pass(3 * time.Second)
+		w.append("v1/a", record(2, 400_000))
+		pass(3 * time.Second)
+		if left := w.group.Unflushed(); left > testWatermarks.Flush {
+			t.Errorf("%d bytes are not flushed", left)
+		}
+	})
+}

@@ -30,6 +30,7 @@ type sweeper struct {
 	scanEvery time.Duration
 	count     *FlushStats
 	proceed   func(context.Context) bool // see sweepTurn.proceed
+	reclaim   func(context.Context)
 	kick      func()
 
 	violations *invariants.Violations
@@ -176,9 +177,9 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 // forget runs after the objects in r.sweep.retired have been deleted from the store. It proposes a command that removes
 // them from the garbage list in the group's state.
 func (s *sweeper) forget(ctx context.Context, r *replica) {
-	garbage, deleted := r.Garbage(), []uint64(nil)
+	garbage, deleted := sortedGarbage(r), []uint64(nil)
 	for _, key := range r.sweep.retired.keys {
-		if id, ok := coldobject.ParseKey(key); ok && slices.Contains(garbage, id.In(r.ID())) {
+		if id, ok := coldobject.ParseKey(key); ok && hasObject(garbage, id.In(r.ID())) {
 			deleted = append(deleted, id.In(r.ID()))
 		}
 		if r.published != nil {
@@ -242,9 +243,13 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 // A former leader's upload can arrive after the first scan. So the scan is repeated after Options.ScanEvery (see
 // resetScans).
 func (s *sweeper) scan(ctx context.Context, r *replica) {
+	p := r.published
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
 		s.deletes.failed(ctx, "list", err)
+		return
+	}
+	if r.published != p { // a flush has failed meanwhile, and the claim on the root has ended
 		return
 	}
 	for i, key := range shuffled(orphans) {
@@ -274,18 +279,31 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 	if s.manifest != nil {
 		prefixes = append(prefixes, coldobject.PrivatePrefix+coldobject.Prefix(r.ID()))
 	}
+	// Backups may keep a long list of garbage, which isOrphan would search for each of its objects.
+	garbage, flushed := sortedGarbage(r), time.Now()
 	for _, prefix := range prefixes {
 		for object, err := range s.store.List(ctx, prefix) {
 			if err != nil {
 				return nil, err
 			}
-			if id, ok := coldobject.ParseAnyKey(object.Key); ok && r.isOrphan(id.Object) {
+			if id, ok := coldobject.ParseAnyKey(object.Key); ok && !hasObject(garbage, id.Object) && r.isOrphan(id.Object) {
 				invariants.Mark("cold: a scan finds an orphan")
 				keys = append(keys, object.Key)
+			}
+			if time.Since(flushed) >= turnTime { // appends must not fill memory during the hundred pages of a large group
+				s.reclaim(ctx)
+				flushed = time.Now()
 			}
 		}
 	}
 	return keys, nil
+}
+
+func sortedGarbage(r *replica) []uint64 { return slices.Sorted(slices.Values(r.Garbage())) }
+
+func hasObject(sorted []uint64, object uint64) bool {
+	_, found := slices.BinarySearch(sorted, object)
+	return found
 }
 
 // remove deletes an unreferenced object and reports whether that succeeded.
