@@ -31,6 +31,7 @@ import (
 	"ursula/core/base/pacer"
 	"ursula/core/base/stats"
 	"ursula/core/cold/compaction"
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -169,7 +170,7 @@ func NewFlusher(o Options) *Flusher {
 		pace: f.pace, now: o.Now, schedule: scheduleFor(o.EraseWithin),
 	}
 	f.sweepTurn = &sweepTurn{uploads: f.uploads, reclaim: f.reclaimer.reclaim, kick: f.Kick}
-	f.inspector = &inspector{options: &o, claim: &f.claim, replicas: f.replicas, log: o.Logger, count: &f.count}
+	f.inspector = &inspector{options: &o, claim: &f.claim, replicas: f.replicas, log: o.Logger, count: &f.count, tables: deletion.NewTableCache(o.Pacer)}
 	for i := range f.inspector.tasks {
 		f.inspector.tasks[i].kick = f.Kick
 	}

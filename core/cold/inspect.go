@@ -31,6 +31,7 @@ type inspector struct {
 	replicas *replicaSet
 	log      *slog.Logger
 	count    *FlushStats
+	tables   *deletion.TableCache
 	tasks    [maxInspections]taskRunner
 	turn     int // round-robin counter that selects the next group
 
@@ -214,10 +215,7 @@ func boundsOf(notes []BackupNote) map[manifest.BackupID]uint64 {
 func onlyShared(state *stream.Snapshot) []uint64 {
 	var used []uint64 // sorted
 	state.EachObject(func(object uint64, _ stream.Live) { used = append(used, object) })
-	return slices.DeleteFunc(state.Objects(), func(object uint64) bool {
-		_, found := slices.BinarySearch(used, object)
-		return found
-	})
+	return slices.DeleteFunc(state.Objects(), func(object uint64) bool { return hasObject(used, object) })
 }
 
 func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
@@ -236,6 +234,7 @@ func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
 	}
 	s.running, s.wanted, s.deleting = true, false, false
 	s.begun++
+	s.reader.Tables = in.tables
 	var found deletion.Findings
 	task.start(func() (err error) {
 		found, err = s.reader.Inspect(ctx, manifestOf(in.options, in.claim.Load()), request)
@@ -254,6 +253,7 @@ func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
 			}
 			s.term, s.at, s.backups, s.damaged, s.vetoed = request.Term, time.Now(), request.Backups, damaged, 0
 			s.ended, s.awaited = s.begun, len(due) > 0
+			s.wanted = s.wanted || found.Unfinished
 			in.update(r, found)
 			if maps.Equal(request.Backups, bounds) { // otherwise the next inspection follows at once
 				in.postpone(s, p, found.Vetoes, due)

@@ -5,7 +5,8 @@
 // operations, which are in explicit.go.
 //
 // Invariants: a Gate deletes nothing that the state references, or that a root or a backup needed at the last inspection; an unreadable
-// root or part protects every object that it might need; a group whose state needs a missing object deletes nothing (a hold).
+// root, or a part that is unreadable or not read yet, protects every object that it might need; a group whose state
+// needs a missing object deletes nothing (a hold).
 //
 // An absent backup part protects objects only if it is the group's own, and the state has its bound (manifest.BackupPart.To).
 // Any other absent part looks like one that is not written yet or already deleted, and protects nothing.

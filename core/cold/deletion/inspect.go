@@ -1,18 +1,24 @@
 package deletion
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
+
+// maxReading is how long one inspection spends on the tables of backups, apart from finishing a part. An inspection that
+// has spent as long on any tables checks the store once more, since what it saw first is old by then.
+const maxReading = time.Minute
 
 // Request is the leader's view of its group at the start of an inspection.
 type Request struct {
@@ -45,6 +51,9 @@ type Findings struct {
 
 	Complete  map[Parts]bool // whether each backup has the parts of all groups; no entry if one cannot be read
 	TableLost bool           // the group's root has a missing or damaged table
+	// Unfinished is true if the tables of some backups are left for the next inspection. Such a backup may have no entry
+	// in Backups, and the candidates that it may need are neither cleared nor vetoed.
+	Unfinished bool
 
 	cleared map[string]bool // the candidates without a veto
 }
@@ -66,10 +75,12 @@ type Backup struct {
 	Damaged bool   // the part, or something that it needs, is missing or damaged
 }
 
-// Inspector finds the objects of one group that the store's roots and backups need. It caches the immutable data that
-// the last inspection used. The zero value is ready. It is not safe for concurrent use.
+// Inspector finds the objects of one group that the store's roots and backups need. It remembers what each part of a
+// backup needs, in about a byte for each object. The zero value is ready. It is not safe for concurrent use.
 type Inspector struct {
-	tables    map[string][]uint64        // results of StreamObjects, by the keys of the root
+	Tables *TableCache // may be shared with other inspectors; if nil, Inspect creates one
+
+	parts     map[partID]partNeeds
 	predating map[manifest.BackupID]bool // backups from before the group was split off
 	unrelated map[uint32]bool            // groups that descend from another initial group
 	verified  map[uint32]verifiedRoot    // by descendant
@@ -81,7 +92,7 @@ type verifiedRoot struct {
 	accepted []string // keys
 }
 
-// inspection is one call of Inspect.
+// inspection is one pass over the store.
 type inspection struct {
 	*Inspector
 	Manifest
@@ -89,7 +100,10 @@ type inspection struct {
 	found     Findings
 	listing   *listing
 	undecided map[string]coldobject.ID // the group's own candidates that have no veto so far
-	used      map[string]bool          // keys of tables
+
+	reading    time.Duration    // spent on tables
+	allowance  time.Duration    // the time that is left for the tables of backups
+	unreadable map[partID]error // why the tables of parts could not be read, in this pass or the one before
 
 	rootless bool // a group that may descend from this one has no checkpoint, so its needs are unknown
 }
@@ -97,13 +111,28 @@ type inspection struct {
 // Inspect clears or vetoes each candidate, and looks for missing objects and damaged backups. It fails if the store
 // does, or if the group has a later leader.
 func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findings, error) {
-	if in.tables == nil {
-		*in = Inspector{make(map[string][]uint64), make(map[manifest.BackupID]bool), make(map[uint32]bool), make(map[uint32]verifiedRoot)}
+	if in.Tables == nil {
+		in.Tables = NewTableCache(nil)
 	}
-	i := inspection{
-		Inspector: in, Manifest: m, request: r, listing: newListing(m.Objects), undecided: make(map[string]coldobject.ID), used: make(map[string]bool),
-		found: Findings{Vetoes: make(map[string]Veto), Backups: make(map[manifest.BackupID]Backup), cleared: make(map[string]bool)},
+	if in.parts == nil {
+		*in = Inspector{in.Tables, make(map[partID]partNeeds), make(map[manifest.BackupID]bool), make(map[uint32]bool), make(map[uint32]verifiedRoot)}
 	}
+	i := &inspection{Inspector: in, Manifest: m, request: r, allowance: maxReading, unreadable: make(map[partID]error)}
+	err := i.run(ctx)
+	if err == nil && i.reading >= maxReading {
+		i = &inspection{Inspector: in, Manifest: m, request: r, unreadable: i.unreadable}
+		err = i.run(ctx)
+	}
+	if err != nil {
+		return Findings{}, err
+	}
+	return i.found, nil
+}
+
+func (i *inspection) run(ctx context.Context) error {
+	r := &i.request
+	i.listing, i.undecided = newListing(i.Objects), make(map[string]coldobject.ID)
+	i.found = Findings{Vetoes: make(map[string]Veto), Backups: make(map[manifest.BackupID]Backup), cleared: make(map[string]bool)}
 	i.found.Complete = make(map[Parts]bool)
 	for _, key := range r.Candidates {
 		i.found.cleared[key] = true
@@ -114,9 +143,9 @@ func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findin
 	// The order matters. The root shows that no later leader has deleted the missing objects, and a root is saved as a backup
 	// before it is replaced.
 	var err error
-	i.found.Missing, err = i.listing.missing(ctx, keysOf(r.Group, r.Objects))
+	i.found.Missing, err = i.listing.missingOf(ctx, r.Group, r.Objects)
 	if err == nil {
-		lost, _ := i.listing.missing(ctx, keysOf(r.Group, r.Tables)) // an outage is no damage
+		lost, _ := i.listing.missingOf(ctx, r.Group, r.Tables) // an outage is no damage
 		i.found.TableLost = len(lost) > 0
 	}
 	if err == nil && (i.needsRoots() || len(i.found.Missing) > 0) {
@@ -128,15 +157,8 @@ func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findin
 	if err == nil {
 		err = i.pruneAccepted(ctx)
 	}
-	// Prune the caches. After a failure, or without candidates, the next inspection may need unused entries, so only a size limit applies.
-	if err == nil && len(r.Candidates) > 0 || len(in.tables) > 2*(len(r.Backups)+1)*max(m.Groups, 1) {
-		maps.DeleteFunc(in.tables, func(key string, _ []uint64) bool { return !i.used[key] })
-		maps.DeleteFunc(in.predating, func(id manifest.BackupID, _ bool) bool { return r.Backups[id] == 0 })
-	}
-	if err != nil {
-		return Findings{}, err
-	}
-	return i.found, nil
+	maps.DeleteFunc(i.predating, func(id manifest.BackupID, _ bool) bool { return r.Backups[id] == 0 })
+	return err
 }
 
 // pruneAccepted forgets the accepted loss of each descendant's object that is back in the store, since it can be lost again.
@@ -197,7 +219,7 @@ func (i *inspection) readRoots(ctx context.Context) error {
 	case !i.needsRoots():
 		return nil
 	}
-	_, err = i.keepNeeds(ctx, own, math.MaxUint64, Veto{Group: self, Known: own.Term == i.request.Term})
+	err = i.keepNeeds(ctx, own, Veto{Group: self, Known: own.Term == i.request.Term})
 	i.found.TableLost = i.found.TableLost || isDamage(err)
 	ours, named := i.Identity.ShareOf(self, own.Share), descendants{}
 	named.add(i.include(complete.Children(own)))
@@ -238,13 +260,14 @@ func (i *inspection) readRoots(ctx context.Context) error {
 // lost. The next checkpoint is then a full one, so the check is repeated only after those.
 func (i *inspection) keepForDescendant(ctx context.Context, root *manifest.Root) error {
 	veto := Veto{Group: root.Group}
-	objects, err := i.keepNeeds(ctx, root, math.MaxUint64, veto)
+	err := i.keepNeeds(ctx, root, veto)
 	last, verified := i.verified[root.Group]
 	if err != nil || root.State == nil || verified && last.full == root.Full && !i.request.AcceptLoss {
 		return err
 	}
-	missing, err := i.listing.missing(ctx, keysOf(root.Group, objects))
+	missing, err := i.missingIn(ctx, root)
 	if err != nil {
+		i.keepUpTo(math.MaxUint64, veto)
 		return err
 	}
 	if further := without(slices.Clone(missing), last.accepted); len(further) > 0 && !i.request.AcceptLoss {
@@ -258,155 +281,61 @@ func (i *inspection) keepForDescendant(ctx context.Context, root *manifest.Root)
 	return nil
 }
 
-// readBackups reads the backups that the store or the state has.
-func (i *inspection) readBackups(ctx context.Context) error {
-	parts, err := listParts(ctx, i.Documents)
-	if err != nil {
-		return err
-	}
-	for id, groups := range parts {
-		if err := i.readBackup(ctx, id, groups); err != nil {
-			return fmt.Errorf("backup %s: %w", id.Name, err)
+// missingIn returns the sorted keys of the objects that a root's streams need and the store lacks.
+func (i *inspection) missingIn(ctx context.Context, root *manifest.Root) ([]string, error) {
+	var failed error
+	unlisted, err := i.needed(ctx, root, func(object uint64) bool {
+		listed := false
+		if failed == nil {
+			listed, failed = i.listing.lists(ctx, coldobject.Of(root.Group, object))
 		}
-		if i.request.Backups[id] != 0 {
-			i.checkComplete(ctx, Parts{id, len(groups)})
-		}
-	}
-	var anywhere map[manifest.BackupID][]uint32 // a change of store copies the parts last
-	for id, to := range i.request.Backups {
-		if to == 0 {
-			delete(i.found.Backups, id)
-		}
-		if to == 0 || slices.Contains(parts[id], i.request.Group) {
-			continue
-		}
-		if anywhere == nil && !i.predating[id] {
-			anywhere, err = listParts(objstore.ListAll(ctx), i.Objects)
-		}
-		if err == nil { // a former store that does not answer must not stop deletions
-			i.found.Backups[id] = Backup{Damaged: i.lacksPart(ctx, id, anywhere[id])}
-		}
-		if !i.predating[id] { // the part is lost, or not copied yet
-			i.keepUpTo(to, Veto{Group: i.request.Group, Backup: id.Name})
-		}
-	}
-	return nil
-}
-
-// checkComplete records whether all groups have written their parts of a backup, and lacked no object then.
-func (i *inspection) checkComplete(ctx context.Context, p Parts) {
-	whole, known := i.request.Complete[p]
-	if !known && p.Count >= i.Identity.Groups {
-		parts, err := manifest.ReadBackupParts(ctx, i.Documents, p.Backup)
-		if err != nil {
-			return // another group's part must not stop deletions
-		}
-		p.Count = len(parts)
-		whole = complete.Check(i.Identity, parts) == nil && !slices.ContainsFunc(parts, func(p *manifest.BackupPart) bool { return p.Missing > 0 })
-	}
-	i.found.Complete[p] = whole
-}
-
-// listParts returns the groups that have a part in each backup, in order. The map is not nil, even after an error.
-func listParts(ctx context.Context, store objstore.Store) (map[manifest.BackupID][]uint32, error) {
-	parts := make(map[manifest.BackupID][]uint32)
-	for object, err := range store.List(ctx, manifest.BackupsPrefix) {
-		if err != nil {
-			return parts, err
-		}
-		if id, group, ok := manifest.ParseBackupKey(object.Key); ok {
-			parts[id] = append(parts[id], group)
-		}
-	}
-	return parts, nil
-}
-
-// lacksPart reports whether the group has certainly written a part that is not among those of the given groups. A group that
-// was split off later has the bound of an ancestor's part, or 1 from a restore.
-func (i *inspection) lacksPart(ctx context.Context, id manifest.BackupID, groups []uint32) bool {
-	if i.predating[id] || i.request.Backups[id] == 1 || slices.Contains(groups, i.request.Group) {
-		return false
-	}
-	if int(i.request.Group) < i.Identity.Groups {
-		return true
-	}
-	for _, group := range groups {
-		part, err := manifest.ReadBackup(ctx, i.Documents, id, group)
-		if err != nil || part.To == i.request.Backups[id] {
-			i.predating[id] = err == nil
-			return false
-		}
-	}
-	return true
-}
-
-// readBackup collects the vetoes of a backup with parts of the given groups, and checks this group's part.
-func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, groups []uint32) error {
-	noted, bound := i.request.Backups[id], uint64(math.MaxUint64)
-	if noted != 0 {
-		bound = noted
-	}
-	for _, group := range groups {
-		own, veto := group == i.request.Group, Veto{Group: group, Backup: id.Name}
-		if !own && (len(i.undecided) == 0 || !i.mayShare(group)) {
-			continue
-		}
-		part, err := manifest.ReadBackup(ctx, i.Documents, id, group)
-		if own && err == nil {
-			bound = part.To // it also covers the objects shared with descendants
-		}
-		limit := bound
-		if err == nil && bound == math.MaxUint64 { // another group's bound is a last resort, since it may be of a lower term
-			limit = part.To
-		}
-		var found Backup
-		switch {
-		case errors.Is(err, objstore.ErrNotFound):
-			continue // it has just been deleted
-		case err != nil:
-			i.keepUpTo(bound, veto)
-		case part.Root.State == nil && part.Missing > 0: // a placeholder for an unreadable root
-			i.keepUpTo(limit, veto)
-			found = Backup{To: part.To, Damaged: true}
-		case !own:
-			_, err = i.keepNeeds(ctx, &part.Root, limit, veto)
-		default:
-			veto.Known = part.To == noted
-			var objects []uint64
-			objects, err = i.keepNeeds(ctx, &part.Root, bound, veto)
-			missing, _ := i.listing.missing(ctx, append(keysOf(group, objects), part.Root.Keys()...)) // an outage is no damage
-			found = Backup{To: part.To, Damaged: len(missing) > 0}
-		}
-		if isOutage(err) {
-			return err
-		}
-		if own {
-			found.Damaged = found.Damaged || isDamage(err)
-			i.found.Backups[id] = found
-		}
-	}
-	return nil
-}
-
-// keepNeeds vetoes what a root needs, and returns its StreamObjects. If they are unknown, it vetoes all numbers up to the bound.
-func (i *inspection) keepNeeds(ctx context.Context, root *manifest.Root, bound uint64, v Veto) (objects []uint64, err error) {
-	tables := slices.Sorted(slices.Values(root.Keys()))
-	name := fmt.Sprint(tables)
-	objects, cached := i.tables[name]
-	if !cached {
-		objects, err = StreamObjects(ctx, i.Objects, root)
-	}
-	if err != nil {
-		i.keepUpTo(bound, Veto{Group: v.Group, Backup: v.Backup})
+		return !listed && failed == nil
+	})
+	if err := cmp.Or(failed, err); err != nil {
 		return nil, err
 	}
-	i.tables[name], i.used[name] = objects, true
+	return i.listing.missingOf(ctx, root.Group, unlisted)
+}
+
+// keepNeeds vetoes what a group's current root needs. If that is unknown, it vetoes everything.
+func (i *inspection) keepNeeds(ctx context.Context, root *manifest.Root, v Veto) error {
+	candidates := make(map[uint64]bool, len(i.undecided))
+	for _, id := range i.undecided {
+		candidates[id.In(root.Group)] = true
+	}
+	objects, err := i.needed(ctx, root, func(object uint64) bool { return candidates[object] })
+	if err != nil {
+		i.keepUpTo(math.MaxUint64, Veto{Group: v.Group})
+		return err
+	}
+	i.keepNamed(root, objects, v)
+	return nil
+}
+
+// needed returns those of a root's StreamObjects that matter. Like that function, it fails if a table is missing.
+func (i *inspection) needed(ctx context.Context, root *manifest.Root, matters func(object uint64) bool) (objects []uint64, err error) {
+	if err := checkFormat(root); err != nil {
+		return nil, err
+	}
+	if err = i.listing.require(ctx, tableKeys(root)); err == nil {
+		began := time.Now()
+		objects, err = i.Tables.needed(ctx, i.stackOf(root), matters)
+		i.reading += time.Since(began)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
+	}
+	return objects, nil
+}
+
+// keepNamed vetoes a root's own keys, and the given sorted objects of its streams.
+func (i *inspection) keepNamed(root *manifest.Root, objects []uint64, v Veto) {
+	tables := slices.Sorted(slices.Values(root.Keys()))
 	for key, id := range i.undecided {
 		if _, found := slices.BinarySearch(objects, id.In(root.Group)); found || has(tables, key) {
 			i.keep(key, v)
 		}
 	}
-	return objects, nil
 }
 
 func (i *inspection) keepUpTo(bound uint64, v Veto) {

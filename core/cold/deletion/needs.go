@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
-	"path"
 	"slices"
 
 	"ursula/core/base/formats"
@@ -48,24 +46,37 @@ func (h descendants) add(children []stream.MovedSlots) {
 
 // StreamObjects reads a root's tables, and returns the sorted numbers of the objects with its streams' bytes (see coldobject.Of).
 func StreamObjects(ctx context.Context, objects objstore.Store, root *manifest.Root) ([]uint64, error) {
-	if _, err := stream.NewRebuild(nil, root.State, nil); errors.Is(err, formats.ErrNewer) { // it may need objects in other ways
-		return nil, fmt.Errorf("group %d: %w", root.Group, err)
+	if err := checkFormat(root); err != nil {
+		return nil, err
 	}
-	numbers := make(map[uint64]bool)
+	found := make(map[uint64]bool)
 	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
 		e, err := stream.DecodeEntry(entry)
 		if err != nil {
 			return fmt.Errorf("entry of %q: %w", name, err)
 		}
 		for _, object := range e.Objects() {
-			numbers[object] = true
+			found[object] = true
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
 	}
-	return slices.Sorted(maps.Keys(numbers)), nil
+	return slices.Sorted(maps.Keys(found)), nil
+}
+
+// checkFormat refuses a root of a later release, which may need objects in other ways.
+func checkFormat(root *manifest.Root) error {
+	if _, err := stream.NewRebuild(nil, root.State, nil); errors.Is(err, formats.ErrNewer) {
+		return fmt.Errorf("group %d: %w", root.Group, err)
+	}
+	return nil
+}
+
+// tableKeys returns the keys of the objects with a root's tables.
+func tableKeys(root *manifest.Root) []string {
+	return (&manifest.Root{Group: root.Group, Tables: root.Tables}).Keys()
 }
 
 func keysOf(group uint32, objects []uint64) []string {
@@ -86,73 +97,4 @@ func isDamage(err error) bool {
 // isOutage reports whether a read has failed, and may succeed later.
 func isOutage(err error) bool {
 	return err != nil && !isDamage(err) && !errors.Is(err, formats.ErrNewer)
-}
-
-// probe returns nil if an object exists. Unlike Stat, it bypasses all caches.
-func probe(ctx context.Context, store objstore.Store, key string) error {
-	_, err := store.Get(objstore.ReadOnce(ctx), key, make([]byte, 1), 0)
-	if err == io.EOF {
-		return objstore.ErrNotFound // an empty object counts as missing
-	}
-	return err
-}
-
-// listing tells which objects exist, and lists each directory only once.
-type listing struct {
-	store   objstore.Store
-	listed  map[directory]bool
-	present map[string]bool
-}
-
-type directory struct {
-	prefix string
-	all    bool // see objstore.ListAll
-}
-
-func newListing(store objstore.Store) *listing {
-	return &listing{store: store, listed: make(map[directory]bool), present: make(map[string]bool)}
-}
-
-// unlisted returns the keys that the store does not list, or lists as empty.
-func (l *listing) unlisted(ctx context.Context, keys []string) (left []string, err error) {
-	for _, key := range keys {
-		dir := directory{all: objstore.IsListAll(ctx)}
-		dir.prefix, _ = path.Split(key)
-		if !l.listed[dir] {
-			for object, err := range l.store.List(ctx, dir.prefix) {
-				if err != nil {
-					return nil, err
-				}
-				if object.Size > 0 { // as in probe
-					l.present[object.Key] = true
-				}
-			}
-			l.listed[dir] = true
-		}
-		if !l.present[key] {
-			left = append(left, key)
-		}
-	}
-	return left, nil
-}
-
-// missing returns the sorted keys of the objects that cannot be read anywhere. It lists former stores only if the
-// current one lacks a key, because they may be permanently lost. Listings omit objects on peers and those being
-// migrated, so it confirms the result with reads, up to the first object that is really missing.
-func (l *listing) missing(ctx context.Context, keys []string) ([]string, error) {
-	keys, err := l.unlisted(ctx, keys)
-	if err == nil {
-		keys, err = l.unlisted(objstore.ListAll(ctx), keys)
-	}
-	slices.Sort(keys)
-	for i, key := range keys {
-		switch err := probe(ctx, l.store, key); {
-		case errors.Is(err, objstore.ErrNotFound):
-			return keys[i:], nil
-		case err != nil:
-			return nil, err
-		}
-		l.present[key] = true
-	}
-	return nil, err
 }

@@ -1,0 +1,223 @@
+package deletion
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"ursula/core/cold/backup/complete"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+)
+
+type partID struct {
+	backup manifest.BackupID
+	group  uint32
+}
+
+// partNeeds is what the tables of a backup's part say.
+type partNeeds struct {
+	tables  digest  // a part can be replaced while the backup is written
+	objects numbers // its StreamObjects; of another group's part, only those that the inspected group has created
+}
+
+// errUnread means that an inspection has no time left for the tables of a part.
+var errUnread = errors.New("the part's tables are not read yet")
+
+// readBackups reads the backups that the store or the state has.
+func (i *inspection) readBackups(ctx context.Context) error {
+	parts, err := listParts(ctx, i.Documents)
+	if err != nil {
+		return err
+	}
+	maps.DeleteFunc(i.parts, func(p partID, _ partNeeds) bool { return !slices.Contains(parts[p.backup], p.group) })
+	// If some must wait, the newest go first. They may need the most candidates, and the newest one's age is a metric.
+	for _, id := range slices.SortedFunc(maps.Keys(parts), func(a, b manifest.BackupID) int { return cmp.Compare(b.Request, a.Request) }) {
+		groups := parts[id]
+		if err := i.readBackup(ctx, id, groups); err != nil {
+			return fmt.Errorf("backup %s: %w", id.Name, err)
+		}
+		if i.request.Backups[id] != 0 {
+			i.checkComplete(ctx, Parts{id, len(groups)})
+		}
+	}
+	var anywhere map[manifest.BackupID][]uint32 // a change of store copies the parts last
+	for id, to := range i.request.Backups {
+		if to == 0 {
+			delete(i.found.Backups, id)
+		}
+		if to == 0 || slices.Contains(parts[id], i.request.Group) {
+			continue
+		}
+		if anywhere == nil && !i.predating[id] {
+			anywhere, err = listParts(objstore.ListAll(ctx), i.Objects)
+		}
+		if err == nil { // a former store that does not answer must not stop deletions
+			i.found.Backups[id] = Backup{Damaged: i.lacksPart(ctx, id, anywhere[id])}
+		}
+		if !i.predating[id] { // the part is lost, or not copied yet
+			i.keepUpTo(to, Veto{Group: i.request.Group, Backup: id.Name})
+		}
+	}
+	return nil
+}
+
+// checkComplete records whether all groups have written their parts of a backup, and lacked no object then.
+func (i *inspection) checkComplete(ctx context.Context, p Parts) {
+	whole, known := i.request.Complete[p]
+	if !known && p.Count >= i.Identity.Groups {
+		parts, err := manifest.ReadBackupParts(ctx, i.Documents, p.Backup)
+		if err != nil {
+			return // another group's part must not stop deletions
+		}
+		p.Count = len(parts)
+		whole = complete.Check(i.Identity, parts) == nil && !slices.ContainsFunc(parts, func(p *manifest.BackupPart) bool { return p.Missing > 0 })
+	}
+	i.found.Complete[p] = whole
+}
+
+// listParts returns the groups that have a part in each backup, in order. The map is not nil, even after an error.
+func listParts(ctx context.Context, store objstore.Store) (map[manifest.BackupID][]uint32, error) {
+	parts := make(map[manifest.BackupID][]uint32)
+	for object, err := range store.List(ctx, manifest.BackupsPrefix) {
+		if err != nil {
+			return parts, err
+		}
+		if id, group, ok := manifest.ParseBackupKey(object.Key); ok {
+			parts[id] = append(parts[id], group)
+		}
+	}
+	return parts, nil
+}
+
+// lacksPart reports whether the group has certainly written a part that is not among those of the given groups. A group that
+// was split off later has the bound of an ancestor's part, or 1 from a restore.
+func (i *inspection) lacksPart(ctx context.Context, id manifest.BackupID, groups []uint32) bool {
+	if i.predating[id] || i.request.Backups[id] == 1 || slices.Contains(groups, i.request.Group) {
+		return false
+	}
+	if int(i.request.Group) < i.Identity.Groups {
+		return true
+	}
+	for _, group := range groups {
+		part, err := manifest.ReadBackup(ctx, i.Documents, id, group)
+		if err != nil || part.To == i.request.Backups[id] {
+			i.predating[id] = err == nil
+			return false
+		}
+	}
+	return true
+}
+
+// readBackup collects the vetoes of a backup with parts of the given groups, and checks this group's part.
+func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, groups []uint32) error {
+	noted, bound := i.request.Backups[id], uint64(math.MaxUint64)
+	if noted != 0 {
+		bound = noted
+	}
+	for _, group := range groups {
+		own, veto := group == i.request.Group, Veto{Group: group, Backup: id.Name}
+		if !own && (!i.mayShare(group) || !i.mayNeed(partID{id, group}, bound)) {
+			continue
+		}
+		part, err := manifest.ReadBackup(ctx, i.Documents, id, group)
+		if own && err == nil {
+			bound = part.To // it also covers the objects shared with descendants
+		}
+		limit := bound
+		if err == nil && bound == math.MaxUint64 { // another group's bound is a last resort, since it may be of a lower term
+			limit = part.To
+		}
+		var found Backup
+		switch {
+		case errors.Is(err, objstore.ErrNotFound):
+			continue // it has just been deleted
+		case err != nil:
+			i.keepUpTo(bound, veto)
+		case part.Root.State == nil && part.Missing > 0: // a placeholder for an unreadable root
+			i.keepUpTo(limit, veto)
+			found = Backup{To: part.To, Damaged: true}
+		default:
+			var objects []uint64
+			objects, err = i.needsOf(ctx, partID{id, group}, &part.Root)
+			if errors.Is(err, errUnread) {
+				i.withhold(id, bound)
+				continue
+			} else if err != nil {
+				i.keepUpTo(limit, veto)
+			} else {
+				veto.Known = own && part.To == noted
+				i.keepNamed(&part.Root, objects, veto)
+			}
+			if own {
+				missing, _ := i.listing.missingOf(ctx, group, objects, part.Root.Keys()...) // an outage is no damage
+				found = Backup{To: part.To, Damaged: len(missing) > 0}
+			}
+		}
+		if isOutage(err) {
+			return err
+		}
+		if own {
+			found.Damaged = found.Damaged || isDamage(err)
+			i.found.Backups[id] = found
+		}
+	}
+	return nil
+}
+
+// mayNeed reports whether another group's part may need an undecided candidate. Most candidates are newer than most
+// backups. The part is skipped for those only if it has been read before, and agrees with the bound.
+func (i *inspection) mayNeed(p partID, bound uint64) bool {
+	known, ok := i.parts[p]
+	if !ok {
+		return len(i.undecided) > 0
+	}
+	bound = max(bound, coldobject.Of(p.group, known.objects.highest).Object)
+	for _, id := range i.undecided {
+		if id.Object <= bound {
+			return true
+		}
+	}
+	return false
+}
+
+// needsOf returns partNeeds.objects. It fails with errUnread once the inspection has used up its allowance.
+func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root) ([]uint64, error) {
+	tables := i.stackOf(root).digest()
+	if known, ok := i.parts[p]; ok && known.tables == tables {
+		return slices.Collect(known.objects.all()), nil
+	}
+	delete(i.parts, p)
+	if err := i.unreadable[p]; err != nil {
+		return nil, err
+	}
+	if i.allowance <= 0 {
+		return nil, errUnread
+	}
+	self, before := i.request.Group, i.reading
+	objects, err := i.needed(ctx, root, func(object uint64) bool { return p.group == self || coldobject.Of(p.group, object).Group == self })
+	if err != nil { // it does not use the allowance, or a damaged part could keep the others unread for ever
+		i.unreadable[p] = err
+		return nil, err
+	}
+	i.allowance -= i.reading - before
+	i.parts[p] = partNeeds{tables, numbersOf(objects)}
+	return objects, nil
+}
+
+// withhold leaves the candidates that an unread backup may need to a later inspection. It relies on the bound only if
+// that is the one which the group has committed for a backup of its own making.
+func (i *inspection) withhold(id manifest.BackupID, bound uint64) {
+	i.found.Unfinished = true
+	trusted := bound == i.request.Backups[id] && bound > 1 && !IsSaved(id)
+	for key, candidate := range i.undecided {
+		if !trusted || candidate.Object <= bound {
+			delete(i.found.cleared, key)
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package deletion
+
+import (
+	"encoding/binary"
+	"iter"
+	"maps"
+	"slices"
+)
+
+// numbers is an immutable set of object numbers. It stores the differences between them, which mostly take one byte.
+type numbers struct {
+	differences []byte
+	highest     uint64
+}
+
+func numbersOf(sorted []uint64) (n numbers) {
+	for _, object := range sorted {
+		n.differences, n.highest = binary.AppendUvarint(n.differences, object-n.highest), object
+	}
+	return n
+}
+
+// all yields the numbers in ascending order.
+func (n numbers) all() iter.Seq[uint64] {
+	return func(yield func(uint64) bool) {
+		var object uint64
+		for rest := n.differences; len(rest) > 0; {
+			difference, size := binary.Uvarint(rest)
+			if object, rest = object+difference, rest[size:]; !yield(object) {
+				return
+			}
+		}
+	}
+}
+
+// references says how many ranges some rows of tables have in each object. It is immutable.
+type references struct {
+	objects numbers
+	ranges  []uint32 // in the order of objects; an object's index cannot list more
+}
+
+func referencesOf(ranges map[uint64]uint32) references {
+	objects := slices.Sorted(maps.Keys(ranges))
+	r := references{numbersOf(objects), make([]uint32, len(objects))}
+	for i, object := range objects {
+		r.ranges[i] = ranges[object]
+	}
+	return r
+}
+
+func (r references) all() iter.Seq2[uint64, uint32] {
+	return func(yield func(uint64, uint32) bool) {
+		i := 0
+		for object := range r.objects.all() {
+			if !yield(object, r.ranges[i]) {
+				return
+			}
+			i++
+		}
+	}
+}
+
+// Memory implements lru.Sized.
+func (r references) Memory() int {
+	const overhead = 256 // of an entry in the cache
+	return overhead + cap(r.objects.differences) + 4*len(r.ranges)
+}
