@@ -252,20 +252,21 @@ func (c *Chunk) Command(name Name, ref string) *Command {
 }
 
 // Leftovers and ForeignForks help to clean up after a bucket is deleted. Leftovers finds the bucket's remaining
-// streams, and ForeignForks finds the forks that still read them. Neither modifies the machine.
+// streams, and ForeignForks finds the forks that still read them. Both may read millions of entries, so they are
+// methods of a Snapshot. They call more before each entry, and stop early if it returns false. Check Err afterwards.
 
 // Leftovers returns at most limit streams of a bucket that still exist, but that clients can no longer see. These are
 // expired streams and soft-deleted streams. The result has at most one soft-deleted stream, which is enough to tell
 // the caller that forks still read from the bucket.
-func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) {
+func (s *Snapshot) Leftovers(bucket string, now int64, limit int, more func() bool) (found []Info) {
 	pinned := false
-	m.streams.Ascend(Name(bucket+"/"), func(name Name, s *state) bool {
+	s.streams.ascend(Name(bucket+"/"), 0, func(st *state) bool {
 		switch {
-		case name.Bucket() != bucket:
+		case st.name.Bucket() != bucket, !more():
 			return false
-		case name.isInternal(), s.pending, s.readable(now) == nil, s.deleted && pinned:
+		case st.absent, st.name.isInternal(), st.pending, st.readable(now) == nil, st.deleted && pinned:
 		default:
-			found, pinned = append(found, s.info()), pinned || s.deleted
+			found, pinned = append(found, st.info()), pinned || st.deleted
 		}
 		return len(found) < limit
 	})
@@ -273,11 +274,15 @@ func (m *Machine) Leftovers(bucket string, now int64, limit int) (found []Info) 
 }
 
 // ForeignForks returns at most limit forks that have their source in the given bucket, but are themselves in another
-// bucket. It includes forks that clients cannot see. It scans all forks of the group.
-func (m *Machine) ForeignForks(bucket string, limit int) (found []Info) {
-	m.streams.eachRetained(func(s *state) bool {
-		if s.fork != nil && s.fork.Source.Bucket() == bucket && s.fork.Foreign(s.name) {
-			found = append(found, s.info())
+// bucket. It includes forks that clients cannot see. It reads all forks of the group, their sources, and the expired
+// streams.
+func (s *Snapshot) ForeignForks(bucket string, limit int, more func() bool) (found []Info) {
+	s.streams.eachRetained(func(st *state) bool {
+		if !more() {
+			return false
+		}
+		if st.fork != nil && st.fork.Source.Bucket() == bucket && st.fork.Foreign(st.name) {
+			found = append(found, st.info())
 		}
 		return len(found) < limit
 	})

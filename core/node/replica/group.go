@@ -23,6 +23,7 @@ import (
 	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/raftsnap"
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -226,11 +227,14 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	if err := g.Confirm(ctx); err != nil {
 		return listed, Unavailable(err)
 	}
-	if len(q.Names) > 0 {
+	switch {
+	case len(q.Names) > 0:
 		listed.Heads, err = g.heads(q.Names)
 		return listed, err
-	}
-	if !q.Metadata && q.Bucket == "" && q.Leftovers == "" && q.ForksOf == "" {
+	case q.Metadata:
+	case q.Leftovers != "" || q.ForksOf != "":
+		return g.search(ctx, q)
+	case q.Bucket == "":
 		return g.Streams(q.Prefix, q.First, q.Limit)
 	}
 	g.View(func(m *stream.Machine) {
@@ -239,15 +243,7 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 			listed.Metadata = entries(m, q.Prefix, q.Keys)
 			return
 		}
-		listed.Children = Children(m)
-		switch {
-		case q.Leftovers != "":
-			listed.Streams = m.Leftovers(q.Leftovers, g.Now(), MaxListed)
-		case q.ForksOf != "":
-			listed.Streams = m.ForeignForks(q.ForksOf, MaxListed)
-		default:
-			listed.Usage = new(m.BucketUsage(q.Bucket, g.Now()))
-		}
+		listed.Children, listed.Usage = Children(m), new(m.BucketUsage(q.Bucket, g.Now()))
 		err = Unavailable(m.Err())
 	})
 	return listed, err
@@ -292,6 +288,36 @@ func (g *Group) heads(names []stream.Name) ([]forward.Head, error) {
 		})
 	}
 	return heads, nil
+}
+
+// search answers a query for Leftovers or ForksOf. That can take seconds, so it reads a snapshot while appends go on.
+func (g *Group) search(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
+	if q.Leftovers == "" { // all groups are asked at once, and would take all cores
+		select {
+		case g.set.searching <- struct{}{}:
+			defer func() { <-g.set.searching }()
+		case <-ctx.Done():
+			return listed, errAbandoned(ctx)
+		}
+	}
+	var state *stream.Snapshot
+	g.Maintain(func(m *stream.Machine) { listed.Children, state = Children(m), m.Freeze() })
+	defer state.Release()
+	more := func() bool { return ctx.Err() == nil }
+	if q.Leftovers != "" {
+		listed.Streams = state.Leftovers(q.Leftovers, g.Now(), MaxListed, more)
+	} else {
+		listed.Streams = state.ForeignForks(q.ForksOf, MaxListed, more)
+	}
+	if !more() {
+		return forward.Listed{}, errAbandoned(ctx)
+	}
+	return listed, Unavailable(state.Err())
+}
+
+// errAbandoned returns the error of a query whose context has ended. The query may be repeated.
+func errAbandoned(ctx context.Context) error {
+	return fmt.Errorf("%w (%w)", store.Unavailable("the listing has not finished in time"), context.Cause(ctx))
 }
 
 // Streams lists the replica's streams whose names begin with prefix, in order, from first on. It returns fewer than

@@ -38,8 +38,9 @@ type Options struct {
 // Set has a node's open replicas and its routes to other nodes, and finds the group of a request. Its methods may be
 // called concurrently.
 type Set struct {
-	o        Options
-	fetching chan struct{} // a semaphore for the reads of Group.awaitDisk
+	o         Options
+	fetching  chan struct{} // a semaphore for the reads of Group.awaitDisk
+	searching chan struct{} // a semaphore that lets one group at a time be searched for forks
 
 	mu     sync.Mutex // held while open or routes is replaced
 	open   atomic.Pointer[openReplicas]
@@ -55,7 +56,7 @@ type openReplicas struct {
 
 // NewSet returns a set without replicas.
 func NewSet(o Options) *Set {
-	s := &Set{o: o, fetching: make(chan struct{}, maxFetches)}
+	s := &Set{o: o, fetching: make(chan struct{}, maxFetches), searching: make(chan struct{}, 1)}
 	s.routes.Store(new([]*Group))
 	s.open.Store(&openReplicas{replaced: make(chan struct{})})
 	return s

@@ -71,8 +71,8 @@ type List struct {
 	// Leftovers and ForksOf select two special listings that are used while a bucket is being deleted. Set one of these
 	// fields to the bucket's name. Both need feature version 2.
 	//   - Leftovers lists the bucket's expired and soft-deleted streams, which still exist but are hidden from clients
-	//     (stream.Machine.Leftovers).
-	//   - ForksOf lists the forks in other buckets whose source is in this bucket (stream.Machine.ForeignForks).
+	//     (stream.Snapshot.Leftovers).
+	//   - ForksOf lists the forks in other buckets whose source is in this bucket (stream.Snapshot.ForeignForks).
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 
