@@ -275,6 +275,35 @@ func TestANewBucketStartsClean(t *testing.T) {
 	})
 }
 
+// Deleting a bucket takes work for its own leftovers, and none for the forks of other buckets.
+func TestDeletingABucketReadsNoUnrelatedForks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const forks = 40
+		o := small(t, faultfs.New(), RaftWAL)
+		o.ExpiryGrace = time.Hour
+		n := open(t, o)
+		defer closeNode(t, n)
+		mustCreate(t, n, creation("v1/source", octets))
+		for i := range forks {
+			mustCreate(t, n, forking(n, stream.Name(fmt.Sprint("v1/fork", i)), "v1/source", 0, 0))
+		}
+		settled()
+		createBuckets(t, n, "docs")
+		expiring := creation("docs/a", octets)
+		expiring.Expiry.TTL = 10
+		mustCreate(t, n, expiring)
+		time.Sleep(15 * time.Second)
+		before := n.Stats()
+		if err := n.Buckets().Delete(t.Context(), "docs"); err != nil {
+			t.Fatal(err)
+		}
+		after := n.Stats()
+		if reads := after.Index.Reads - before.Index.Reads; before.Expired != 1 || after.Expired != 0 || reads >= forks/2 {
+			t.Errorf("%d lookups in the index took the expired streams from %d to %d", reads, before.Expired, after.Expired)
+		}
+	})
+}
+
 // What a fork copies may not fit beside the flushed bytes that an idle node keeps in memory, however often the request is repeated.
 func TestRoomIsMadeForWhatAForkCopies(t *testing.T) {
 	const large = 150 << 10

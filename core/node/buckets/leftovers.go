@@ -26,6 +26,9 @@ const (
 	// releaseWait is how long a deletion waits for deleted forks to release their sources.
 	releaseWait = 5 * time.Second
 	releasePoll = 20 * time.Millisecond
+	// searchWait is how long leftovers must stay before a deletion searches for forks in other buckets. The search reads
+	// the forks of all buckets, and is needed only for those that release 0.2 or earlier has created.
+	searchWait = time.Second
 )
 
 var errClearing = store.Unavailable("expired streams of the bucket are still being removed, or forks in other buckets " +
@@ -76,12 +79,15 @@ func (l Leftovers) removeAll(ctx context.Context, bucket string) error {
 		uncopied.Store(s.Name, true)
 		return nil
 	}
-	for progress := time.Now(); ; {
+	for progress, search := time.Now(), false; ; {
 		left, err := l.list(ctx, forward.List{Leftovers: bucket})
 		if err != nil || len(left) == 0 {
 			return err
 		}
-		forks, err := l.list(ctx, forward.List{ForksOf: bucket})
+		var forks []stream.Info
+		if search = search || time.Since(progress) >= searchWait; search {
+			forks, err = l.list(ctx, forward.List{ForksOf: bucket})
+		}
 		forks = slices.DeleteFunc(forks, func(s stream.Info) bool { _, failed := uncopied.Load(s.Name); return failed })
 		if err == nil {
 			err = eachStream(ctx, forks, detach)
@@ -93,8 +99,8 @@ func (l Leftovers) removeAll(ctx context.Context, bucket string) error {
 		case err != nil:
 			return err
 		case len(forks) > 0 || len(left) > l.Groups.Map().Groups(): // a group lists only one pinned stream
-			progress = time.Now()
-		case time.Since(progress) > releaseWait: // a reference that stays must not keep the bucket for ever
+			progress, search = time.Now(), len(forks) > 0
+		case search && time.Since(progress) > releaseWait: // a reference that stays must not keep the bucket for ever
 			l.Logger.Warn("a deleted stream is still referenced, and keeps its name and bytes", "stream", left[0].Name)
 			return nil
 		default:
