@@ -181,7 +181,7 @@ func (l *foldLoop) scanGroup(ctx context.Context, g *replica.Group, now scanReas
 				return
 			}
 			confirmed = true
-			listed, err := g.Streams(prefix, s.next, replica.MaxListed)
+			listed, err := g.Streams(ctx, prefix, s.next, replica.MaxListed)
 			if err != nil {
 				break
 			}

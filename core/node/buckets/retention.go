@@ -100,7 +100,7 @@ func (r Retention) Turn(ctx context.Context, bucket string, s namespace.Settings
 			if time.Now().After(end) {
 				return false
 			}
-			listed, err := g.Streams(prefix, max(p.next, stream.Name(prefix)), replica.MaxListed)
+			listed, err := g.Streams(ctx, prefix, max(p.next, stream.Name(prefix)), replica.MaxListed)
 			if err != nil {
 				p.fail(fmt.Errorf("group %d: %w", g.ID, err))
 				break

@@ -235,7 +235,7 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	case q.Leftovers != "" || q.ForksOf != "":
 		return g.search(ctx, q)
 	case q.Bucket == "":
-		return g.Streams(q.Prefix, q.First, q.Limit)
+		return g.Streams(ctx, q.Prefix, q.First, q.Limit)
 	}
 	g.View(func(m *stream.Machine) {
 		if q.Metadata {
@@ -321,27 +321,33 @@ func errAbandoned(ctx context.Context) error {
 }
 
 // Streams lists the replica's streams whose names begin with prefix, in order, from first on. It returns fewer than
-// limit only at the end. A limit outside of 1 to MaxListed means MaxListed. It gives up as awaitDisk does.
-func (g *Group) Streams(prefix string, first stream.Name, limit int) (forward.Listed, error) {
+// limit only at the end. A limit outside of 1 to MaxListed means MaxListed. It gives up as awaitDisk does, or when
+// ctx ends: it may have to skip millions of deleted and expired streams.
+func (g *Group) Streams(ctx context.Context, prefix string, first stream.Name, limit int) (forward.Listed, error) {
 	var listed forward.Listed // not a named result: an abandoned read may still write it
 	if limit < 1 || limit > MaxListed {
 		limit = MaxListed
 	}
-	for more := true; more && len(listed.Streams) < limit; more = first != "" {
+	for step := limit; ; step = min(2*step, MaxListed) { // each step seeks in all tables of the index
 		if _, err := g.awaitDisk(func() (err error) {
 			g.View(func(m *stream.Machine) {
 				listed.Children = Children(m)
 				var found []stream.Info
-				found, first = m.List(prefix, first, g.Now(), limit)
+				found, first = m.List(prefix, first, g.Now(), step)
 				listed.Streams, err = append(listed.Streams, found...), m.Err()
 			})
 			return err
 		}); err != nil {
 			return forward.Listed{}, err
 		}
+		if first == "" || len(listed.Streams) >= limit {
+			listed.Streams = listed.Streams[:min(len(listed.Streams), limit)]
+			return listed, nil
+		}
+		if ctx.Err() != nil {
+			return forward.Listed{}, errAbandoned(ctx)
+		}
 	}
-	listed.Streams = listed.Streams[:min(len(listed.Streams), limit)]
-	return listed, nil
 }
 
 // Children returns the groups that were split off from a group.

@@ -81,3 +81,19 @@ func TestSearchesLetTheGroupChange(t *testing.T) {
 		}
 	}
 }
+
+// A short page is no reason to skip hidden streams in short steps, and nothing is skipped for a caller that has left.
+func TestAListingSkipsHiddenStreamsInLargeSteps(t *testing.T) {
+	steps := 0 // each reads the clock
+	g := withExpired(t, 1000, func() int64 { steps++; return late })
+	listed, err := g.Streams(t.Context(), "v1/", "v1/", 4)
+	if err != nil || len(listed.Streams) != 1 || listed.Streams[0].Name != "v1/z" || steps > 10 {
+		t.Errorf("%+v after %d steps: %v", listed.Streams, steps, err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	steps = 0
+	if _, err := g.Streams(ctx, "v1/", "v1/", 4); !errors.Is(err, store.ErrUnavailable) || steps != 1 {
+		t.Errorf("a cancelled listing took %d steps: %v", steps, err)
+	}
+}
