@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
+	"weak"
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/iolock"
@@ -47,8 +49,22 @@ type Scrubber struct {
 
 	turn chan struct{} // a semaphore that serializes scrubs of the journal
 
-	recording iolock.Mutex // held while ScrubFile is replaced
-	caughtUp  bool         // the flusher knows of the downtime already; only for Run
+	recording iolock.Mutex   // held while ScrubFile is replaced
+	caughtUp  bool           // the flusher knows of the downtime already; only for Run
+	daily     *scrubProgress // of the scrub that Run has not completed yet, or nil; only for Run
+}
+
+// scrubProgress is what the attempts at one scrub have done. Rewriting the indexes of a large node takes many minutes, so
+// a group that keeps failing must not make the others repeat that.
+type scrubProgress struct {
+	began time.Time
+	// rewritten has the replicas whose indexes and digests have no bytes that were deleted before began. The pointers are
+	// weak, because the tables of a dropped replica are deleted only once nothing refers to it.
+	rewritten map[weak.Pointer[replica.Group]]bool
+}
+
+func (s *Scrubber) begin() *scrubProgress {
+	return &scrubProgress{s.now(), make(map[weak.Pointer[replica.Group]]bool)}
 }
 
 // NewScrubber returns the scrubber of an open node, which must not be an edge. A node has at most one.
@@ -78,7 +94,10 @@ func (s *Scrubber) progress(ticket uint64) func() []cold.ScrubReport {
 
 // Journal returns nil once neither the journal nor a Raft snapshot nor the index has bytes that were deleted before the call. It needs a quorum
 // in each group that has a replica here. It must return before the node is closed.
-func (s *Scrubber) Journal(ctx context.Context) error {
+func (s *Scrubber) Journal(ctx context.Context) error { return s.attempt(ctx, s.begin()) }
+
+// attempt is like Journal, for the bytes that were deleted before p.began.
+func (s *Scrubber) attempt(ctx context.Context, p *scrubProgress) error {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -86,14 +105,13 @@ func (s *Scrubber) Journal(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	defer s.pacer.Begin(pacer.Scrub, 0, nil).End() // its snapshots and tables are paced as jobs of their own
-	began := s.now()
 	var errs []error
 	var tables []uint64
 	if s.logs != nil {
-		tables = s.indexer.tables.IDs()
+		tables = s.oldTables(p)
 	}
 	for _, g := range s.groups.All() {
-		if err := s.discardLog(ctx, g); err != nil && s.groups.Get(g.ID) == g {
+		if err := s.discardLog(ctx, g, p); err != nil && s.groups.Get(g.ID) == g {
 			errs = append(errs, fmt.Errorf("group %d: %w", g.ID, err))
 		}
 	}
@@ -110,7 +128,18 @@ func (s *Scrubber) Journal(ctx context.Context) error {
 		return err
 	}
 	s.free()
-	return s.record(began)
+	return s.record(p.began)
+}
+
+// oldTables returns the tables that a scrub must see deleted: all but those of the indexes that it has rewritten.
+func (s *Scrubber) oldTables(p *scrubProgress) []uint64 {
+	tables, clean := s.indexer.tables.IDs(), make(map[uint64]bool)
+	for _, g := range s.groups.All() {
+		if p.rewritten[weak.Make(g)] {
+			g.View(func(m *stream.Machine) { m.EachTable(func(t stream.Table, _ int) { clean[t.ID()] = true }) })
+		}
+	}
+	return slices.DeleteFunc(tables, func(id uint64) bool { return clean[id] })
 }
 
 // maxForksNamed bounds the result of Scrubber.Forks.
@@ -147,11 +176,15 @@ var errSplitting = errors.New("a split is not finished, and the snapshot has the
 
 // discardLog replaces a replica's tables, snapshot and log. It removes trimmed bytes from digests, and then commits an entry that does
 // nothing: after it the replica has all earlier deletions, and the one entry that a log must keep has no deleted bytes.
-func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
+func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group, p *scrubProgress) error {
 	if g.Log == nil {
 		return nil
 	}
-	_, digests := restartDigests(ctx, s.proposer, g) // after an error, still scrub the other bytes
+	var digests, rewrite error
+	rewritten := p.rewritten[weak.Make(g)]
+	if !rewritten {
+		_, digests = restartDigests(ctx, s.proposer, g) // after an error, still scrub the other bytes
+	}
 	committing, cancel := context.WithTimeout(ctx, scrubTimeout)
 	defer cancel()
 	if err := s.proposer.Do(committing, g.ID, &stream.Command{Op: stream.OpSweep}); err != nil {
@@ -161,8 +194,11 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group) error {
 		return err
 	}
 	index, splitting := g.Raft.Applied(), g.Engine.Replica().Child() != nil
-	rewritten := s.indexer.spill(g, true)
-	if err := errors.Join(digests, rewritten, g.Raft.DiscardLog(ctx, index)); err != nil || !splitting {
+	if !rewritten {
+		rewrite = s.indexer.spill(g, true)
+		p.rewritten[weak.Make(g)] = digests == nil && rewrite == nil
+	}
+	if err := errors.Join(digests, rewrite, g.Raft.DiscardLog(ctx, index)); err != nil || !splitting {
 		return err
 	}
 	return errSplitting
@@ -181,19 +217,23 @@ func (s *Scrubber) Run(ctx context.Context) {
 func (s *Scrubber) scrubIfDue(ctx context.Context) time.Duration {
 	age := s.age()
 	if age >= 0 && age < s.every {
+		s.daily = nil // a scrub on request may have done its work
 		return min(s.every-age, scrubCheck)
 	}
 	if age > scrubEvery+2*scrubCheck && !s.caughtUp { // the node was off, and nobody may have examined the objects of those days
 		s.flusher.CatchUp(s.now().Add(-age))
 		s.caughtUp = true
 	}
-	if err := s.Journal(ctx); err != nil {
+	if p := s.daily; p == nil || s.now().Before(p.began) || s.now().Sub(p.began) >= s.every { // the other groups are due again
+		s.daily = s.begin()
+	}
+	if err := s.attempt(ctx, s.daily); err != nil {
 		if ctx.Err() == nil {
 			s.log.Warn("cannot remove deleted bytes from the journal; trying again", "error", err)
 		}
 		return scrubRetry
 	}
-	s.caughtUp = false
+	s.caughtUp, s.daily = false, nil
 	return scrubCheck
 }
 

@@ -3,10 +3,13 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"math/rand/v2"
 	"path"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,6 +150,50 @@ func TestAMemberThatIsCutOffCannotScrub(t *testing.T) {
 			t.Fatal(err)
 		}
 		if left := filesWith(t, away.disk, "data", erased); len(left) > 0 {
+			t.Errorf("the deleted bytes are in %q", left)
+		}
+	})
+}
+
+// A daily scrub that fails is repeated every few minutes. It rewrites each index only once a day, and still waits for the old tables.
+func TestARepeatedScrubRewritesNoIndexAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := faultfs.New()
+		o := small(t, disk, RaftWAL)
+		var ahead atomic.Int64
+		o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+		n := open(t, o)
+		defer closeNode(t, n)
+		writeAndErase(t, n)
+		for i := range 20 {
+			mustCreate(t, n, creation(stream.Name(fmt.Sprint("v1/", i)), octets))
+		}
+		settled()
+		s := NewScrubber(n)
+		s.scrubIfDue(t.Context()) // the first day begins
+		var readers []*stream.Snapshot
+		for _, g := range n.groups.All() {
+			readers = append(readers, g.Engine.Replica().Freeze())
+		}
+		for _, step := range []struct {
+			after    time.Duration
+			rewrites bool
+		}{{scrubEvery, true}, {scrubRetry, false}, {scrubEvery, true}} {
+			ahead.Add(int64(step.after))
+			before := n.indexer.tables.IDs()
+			pause := s.scrubIfDue(t.Context())
+			rewrote := slices.ContainsFunc(n.indexer.tables.IDs(), func(id uint64) bool { return !slices.Contains(before, id) })
+			if pause != scrubRetry || rewrote != step.rewrites {
+				t.Errorf("%+v: it rewrote an index: %t, and continues in %v", step, rewrote, pause)
+			}
+		}
+		for _, r := range readers {
+			r.Release()
+		}
+		if pause := s.scrubIfDue(t.Context()); pause != scrubCheck {
+			t.Errorf("without readers of old tables, the scrub is repeated in %v", pause)
+		}
+		if left := filesWith(t, disk, "data", erased); len(left) > 0 {
 			t.Errorf("the deleted bytes are in %q", left)
 		}
 	})
