@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,11 +20,12 @@ import (
 )
 
 const (
-	// RetainEvery is the time between two passes over the streams of buckets with a retention setting, per million streams on the node,
-	// rounded up. A pass over a million streams takes about a second of CPU time.
+	// RetainEvery is the time between two rounds, in which passes over the streams of buckets with a retention setting may begin.
 	RetainEvery = 30 * time.Second
-	retainTurn  = 250 * time.Millisecond
-	trimAtOnce  = 16 // streams
+	// roundStreams is the number of streams for which a pass waits one round. Reading them takes about two seconds of CPU time.
+	roundStreams = 1_000_000
+	retainTurn   = 250 * time.Millisecond
+	trimAtOnce   = 16 // streams
 )
 
 // Retention trims streams as the settings of their buckets demand, in the groups that this node leads.
@@ -57,20 +59,11 @@ func (p *Pass) fail(err error) {
 
 // Run trims until ctx ends. Buckets take turns, and one whose pass is long does not delay the next pass of the others.
 func (r Retention) Run(ctx context.Context) {
-	var skipped int64
+	waited := make(schedule)
 	passes := make(map[string]*Pass)
 	r.Policy.repeat(ctx, RetainEvery, namespace.Settings.HasRetention, func(kept map[string]namespace.Settings) {
-		var streams int64
-		for _, g := range r.Groups.All() {
-			n, _ := g.Engine.Replica().Streams()
-			streams += n
-		}
-		skipped++
-		if skipped*1_000_000 >= streams {
-			skipped = 0
-			for bucket := range kept {
-				passes[bucket] = cmp.Or(passes[bucket], new(Pass))
-			}
+		for _, bucket := range waited.round(r.sizes(kept)) {
+			passes[bucket] = cmp.Or(passes[bucket], new(Pass))
 		}
 		for end := time.Now().Add(RetainEvery); len(passes) > 0 && time.Now().Before(end) && ctx.Err() == nil; {
 			for bucket, p := range passes {
@@ -81,6 +74,39 @@ func (r Retention) Run(ctx context.Context) {
 			}
 		}
 	})
+}
+
+// sizes returns the cost of a pass over each of the buckets, and the number of all streams on the node. A pass costs one for each
+// stream, and a page for each group.
+func (r Retention) sizes(kept map[string]namespace.Settings) (costs map[string]int64, streams int64) {
+	costs = make(map[string]int64, len(kept))
+	for _, g := range r.Groups.All() {
+		g.View(func(m *stream.Machine) {
+			streams += int64(m.Streams())
+			for bucket := range kept {
+				costs[bucket] += m.BucketUsage(bucket, 0).Streams + replica.MaxListed
+			}
+		})
+	}
+	return costs, streams
+}
+
+// schedule has the number of rounds for which each bucket has waited since its last pass was due.
+type schedule map[string]int64
+
+// round returns the buckets whose passes are due in the next round, given the results of Retention.sizes.
+//
+// Each bucket has an equal share of roundStreams, so a small one does not wait for the streams of others. No bucket waits longer
+// than all streams of the node would. So the passes read at most twice roundStreams a round, on average.
+func (s schedule) round(costs map[string]int64, streams int64) (due []string) {
+	maps.DeleteFunc(s, func(bucket string, _ int64) bool { return costs[bucket] == 0 })
+	for bucket, cost := range costs {
+		s[bucket]++
+		if s[bucket]*roundStreams >= min(cost*int64(len(costs)), streams) {
+			s[bucket], due = 0, append(due, bucket)
+		}
+	}
+	return due
 }
 
 func (r Retention) report(ctx context.Context, bucket string, p *Pass) {
