@@ -280,7 +280,7 @@ func (n *Node) wireBuckets() {
 	n.store.Audit.Lost = n.folder.SetLost
 	n.retention = buckets.Retention{
 		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Folder: n.folder, Trim: n.writer.trim,
-		Outdated: n.store.outdated, Logger: o.Logger,
+		Outdated: n.store.outdated, Pacer: o.Pacer, Logger: o.Logger,
 	}
 	n.proposer.policy, n.writer.buckets, n.store.Heartbeat.Buckets = n.policy, n.buckets, n.policy.Reading
 	n.writer.resolver.Settings = n.policy

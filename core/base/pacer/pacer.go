@@ -33,6 +33,7 @@ const (
 	Fold
 	Scrub
 	Migration
+	Retention
 	kinds
 )
 
@@ -40,6 +41,7 @@ const (
 func (k Kind) String() string {
 	return [kinds]string{
 		"zeroing", "deletion", "snapshot", "transfer", "flush", "checkpoint", "compaction", "index", "cache", "fold", "scrub", "migration",
+		"retention",
 	}[k]
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/base/pacer"
 	"ursula/core/node/replica"
 	"ursula/core/replication/group"
 	"ursula/core/store/namespace"
@@ -38,6 +39,7 @@ type Retention struct {
 	Trim func(ctx context.Context, info *stream.Info, before uint64) error
 	// Outdated is called for a stream whose start the last checkpoint no longer describes correctly to readers of the object store.
 	Outdated func(group uint32, name stream.Name, id uint64)
+	Pacer    *pacer.Pacer // optional
 	Logger   *slog.Logger
 }
 
@@ -118,6 +120,8 @@ func (r Retention) report(ctx context.Context, bucket string, p *Pass) {
 // Turn continues a pass over a bucket's streams for about retainTurn, and reports whether it is complete. The next pass retries failures.
 func (r Retention) Turn(ctx context.Context, bucket string, s namespace.Settings, p *Pass) (complete bool) {
 	prefix, end := bucket+"/", time.Now().Add(retainTurn)
+	job := r.Pacer.Begin(pacer.Retention, 0, nil)
+	defer job.End()
 	for _, g := range r.Groups.All() {
 		if g.ID > p.group {
 			p.group, p.next = g.ID, ""
@@ -140,6 +144,7 @@ func (r Retention) Turn(ctx context.Context, bucket string, s namespace.Settings
 				break
 			}
 			p.next = listed.Streams[done-1].Name + "\x00"
+			job.Yield()
 		}
 	}
 	return true
