@@ -83,6 +83,13 @@ func NewClient(secret string, addresses ...string) (*Client, error) {
 	return c, nil
 }
 
+// patient returns a copy of c whose requests have no time limit but that of their context.
+func (c *Client) patient() *Client {
+	patient, unlimited := *c, *c.http
+	patient.http, unlimited.Timeout = &unlimited, 0
+	return &patient
+}
+
 // Status asks for the state of the cluster.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
 	err = c.call(ctx, http.MethodGet, nil, &s, "v1", "cluster")

@@ -67,7 +67,5 @@ func (c *Client) FormerStores(ctx context.Context) (all []FormerStore, err error
 // Purge deletes a part of a former store of a node. It has no time limit but that of ctx,
 // because the node first lists both stores.
 func (c *Client) Purge(ctx context.Context, r PurgeRequest) (done Purged, err error) {
-	patient, unlimited := *c, *c.http
-	patient.http, unlimited.Timeout = &unlimited, 0
-	return done, patient.call(ctx, http.MethodPost, r, &done, "v1", "node", "former-stores", "purge")
+	return done, c.patient().call(ctx, http.MethodPost, r, &done, "v1", "node", "former-stores", "purge")
 }

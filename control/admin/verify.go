@@ -22,11 +22,11 @@ type Digest struct {
 	SHA256  string `json:"sha256"`  // of that snapshot, in hexadecimal digits
 }
 
-// maxWait bounds the wait parameter of a digest request. It is below the client's timeout.
+// maxWait bounds the wait parameter of a digest request.
 const maxWait = 10 * time.Second
 
 // digest answers with this node's own digest of a group. One is computed at a time:
-// each reads all that the group has in memory.
+// each reads all that the group has in memory and in its index.
 func (h *handler) digest(w http.ResponseWriter, r *http.Request) error {
 	group, err := strconv.ParseUint(r.PathValue("group"), 10, 32)
 	if err != nil {
@@ -63,11 +63,12 @@ func parseDigestQuery(query url.Values) (from uint64, wait time.Duration, err er
 }
 
 // Digest returns a group's digest from the node at the client's only address. It is taken at the first command whose
-// index is at least from or, if none is applied within wait, from the state at that time.
+// index is at least from or, if none is applied within wait, from the state at that time. It has no time limit but that
+// of ctx, because the node reads the entries of all streams.
 func (c *Client) Digest(ctx context.Context, group uint32, from uint64, wait time.Duration) (d Digest, err error) {
 	u := c.addresses[0].JoinPath("v1", "node", "groups", fmt.Sprint(group), "digest")
 	u.RawQuery = url.Values{"from": {fmt.Sprint(from)}, "wait": {wait.String()}}.Encode()
-	err = c.send(ctx, http.MethodGet, u, nil, &d)
+	err = c.patient().send(ctx, http.MethodGet, u, nil, &d)
 	if p := new(Problem); err != nil && !errors.As(err, &p) {
 		err = fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}

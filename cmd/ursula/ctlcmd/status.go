@@ -253,6 +253,9 @@ func total(members []placement.MemberStatus) (sum placement.Bill) {
 	return sum
 }
 
+// verifyPerStream is added to the default timeout of verify. Under writes, a group is hashed several times, at 2 µs for each stream.
+const verifyPerStream = 15 * time.Microsecond
+
 func newVerify(c *connection) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
@@ -271,7 +274,7 @@ diverged, which should never happen. The command fails if replicas differ, or if
 		}
 		return c.verify(cmd, nodes, timeout)
 	}
-	cmd.Flags().Var(quantity.DurationFlag(&timeout, 30*time.Second), "timeout", "maximum time to spend on each group")
+	cmd.Flags().Var(quantity.DurationFlag(&timeout, 30*time.Second), "timeout", "maximum time to spend on each group; the default grows by 15s for each million streams in it")
 	return cmd
 }
 
@@ -309,7 +312,11 @@ func (c *connection) verify(cmd *cobra.Command, nodes []rollout.Node, timeout ti
 		if replicas := status.Replicas(g); len(asked) < max(len(replicas), 1) { // the members have changed, or were not known yet
 			return fmt.Errorf("group %d is on the nodes %v, and --admin names %d of them", g.ID, replicas, len(asked))
 		}
-		ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+		limit := timeout
+		if !cmd.Flags().Changed("timeout") {
+			limit += time.Duration(g.Streams) * verifyPerStream
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 		of.Comparison = admin.Verify(ctx, g.ID, asked)
 		cancel()
 		all = append(all, of)
