@@ -396,13 +396,13 @@ func (c Catalog) Named(prefix string) (keys []string) {
 		if coldobject.Prefix(g.ID) != prefix {
 			continue
 		}
-		g.View(func(m *stream.Machine) {
-			for _, object := range m.Objects() {
-				if id := coldobject.Of(g.ID, object); id.Group == g.ID {
-					keys = append(keys, id.Key())
-				}
+		var objects []uint64
+		g.View(func(m *stream.Machine) { objects = m.Objects() })
+		for _, object := range objects {
+			if id := coldobject.Of(g.ID, object); id.Group == g.ID {
+				keys = append(keys, id.Key())
 			}
-		})
+		}
 	}
 	return keys
 }
