@@ -11,10 +11,18 @@ import (
 	"ursula/integration/wire"
 )
 
-// Release 0.5 cannot read the subscriptions of this build. It must say so, and neither call them damaged nor go on without them.
-func TestTheFifthReleaseRefusesUpgradedData(t *testing.T) {
+// A release does not know the feature version of this build. It must say so, and neither call the data damaged nor go on
+// without a part of it.
+func TestReleasesRefuseUpgradedData(t *testing.T) {
+	t.Parallel()
+	for _, release := range harness.ReleasesFrom(5) {
+		t.Run(release.Name, func(t *testing.T) { refuseUpgradedData(t, harness.Release(t, release.Commit)) })
+	}
+}
+
+func refuseUpgradedData(t *testing.T, release string) {
 	harness.Parallel(t)
-	release, store := harness.Release(t, harness.FifthRelease), "dir:"+t.TempDir()
+	store := "dir:" + t.TempDir()
 	server := harness.Start(t, harness.Config{Binary: release, Args: []string{"--groups", "2", "--cold", store}})
 	backUp := func(name string) {
 		harness.Command(t, nil, "ctl", "backup", "create", name, "--admin", server.AdminURL(), "--secret-file", server.AdminSecret())
@@ -38,14 +46,14 @@ func TestTheFifthReleaseRefusesUpgradedData(t *testing.T) {
 	}
 	upgraded := identity()
 	server.WithBinary(release).Relaunch()
-	if status := server.Wait(t.Context()); status == 0 || !strings.Contains(server.LastOutput(), "node.json has version 8") || !bytes.Equal(identity(), upgraded) {
+	if status := server.Wait(t.Context()); status == 0 || !strings.Contains(server.LastOutput(), "node.json has version 9") || !bytes.Equal(identity(), upgraded) {
 		t.Errorf("on the data directory: exit status %d\n%s\n%s", status, server.LastOutput(), identity())
 	}
 	restore := func(from string, args ...string) []string {
 		return append([]string{"ctl", "restore", "--from", from, "--data", filepath.Join(t.TempDir(), "data"), "--to", "dir:" + t.TempDir()}, args...)
 	}
 	for _, args := range [][]string{{"ctl", "cold", "verify", "--from", store}, restore(store, "--partial"), restore(store, "--backup", "after")} {
-		if out, err := harness.TryCommandOf(t.Context(), release, nil, args...); err == nil || !strings.Contains(out, "feature set has version 6") {
+		if out, err := harness.TryCommandOf(t.Context(), release, nil, args...); err == nil || !strings.Contains(out, "feature set has version 7") {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}
