@@ -58,6 +58,8 @@ type Table interface {
 	Release()
 	ID() uint64
 	Size() int64
+	// ValueBytes returns the size of all values before compression. It does not wait for disk I/O.
+	ValueBytes() int64
 	// Get returns a copy of a key's value.
 	Get(key []byte) (value []byte, found bool, err error)
 	// Scan returns the rows with keys in [from, to).

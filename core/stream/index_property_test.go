@@ -49,6 +49,13 @@ func (t *memoryTable) ID() uint64  { return t.id }
 func (t *memoryTable) Size() int64 { return int64(len(t.rows)) }
 func (t *memoryTable) Err() error  { return t.err }
 
+func (t *memoryTable) ValueBytes() (n int64) {
+	for _, r := range t.rows {
+		n += int64(len(r.value))
+	}
+	return n
+}
+
 func (t *memoryTable) Retain()  { t.use(1) }
 func (t *memoryTable) Release() { t.use(-1) }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // Load describes the resources that a group uses on each node that has a replica of it.
@@ -15,6 +16,9 @@ type Load struct {
 	Appends float64 // per second, averaged over about an hour
 
 	Unflushed int64 // bytes
+
+	MaxEntryBytes int64      // see stream.Machine.MaxEntryBytes
+	Share         slot.Share // the slots to which these amounts belong
 }
 
 // Load returns the group's load at time now. The Bytes field is cached for a minute, because computing it means summing
@@ -23,7 +27,7 @@ func (r *Replica) Load(now time.Time) Load {
 	return readStats(r, &r.lastStats.load, func() Load {
 		return Load{
 			Bytes: r.size.bytes(r.machine, now), Streams: int64(r.machine.Streams()), Appends: r.appends.perSecond(now.UnixMilli()),
-			Unflushed: r.machine.Unflushed(),
+			Unflushed: r.machine.Unflushed(), MaxEntryBytes: r.machine.MaxEntryBytes(), Share: r.machine.Share(),
 		}
 	})
 }

@@ -255,3 +255,17 @@ func TestCloseWaitsForReads(t *testing.T) {
 		t.Errorf("%d rows, and a later read gives %v", n, err)
 	}
 }
+
+func TestATableKnowsTheSizeOfItsValues(t *testing.T) {
+	const rows = 1000
+	var want int64
+	for i := range rows {
+		want += int64(len(value(i)))
+	}
+	disk := newDisk(t)
+	written := mustWrite(t, open(t, index.Options{FS: disk}), rows)
+	opened := open(t, index.Options{FS: disk}).Open(written.ID(), written.Size())
+	if written.ValueBytes() != want || opened.ValueBytes() != want {
+		t.Errorf("%d bytes when written and %d when opened, want %d", written.ValueBytes(), opened.ValueBytes(), want)
+	}
+}

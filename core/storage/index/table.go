@@ -21,6 +21,7 @@ type table struct {
 	store   *Store
 	id      uint64
 	size    int64
+	values  int64 // bytes before compression
 	file    *file
 	opened  sync.WaitGroup
 	reader  *sstable.Reader // nil after a failure to open it
@@ -57,6 +58,12 @@ func (s *Store) attach(t *table, f vfs.File) error {
 	if err != nil {
 		return errors.Join(err, content.Close())
 	}
+	properties, err := t.reader.ReadPropertiesBlock(context.Background(), nil)
+	if err != nil {
+		err, t.reader = errors.Join(err, t.reader.Close()), nil
+		return err
+	}
+	t.values = int64(properties.RawValueSize)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry.reader, entry.size = t.reader, size
@@ -122,6 +129,9 @@ func (t *table) ID() uint64 { return t.id }
 
 // Size implements stream.Table.
 func (t *table) Size() int64 { return t.size }
+
+// ValueBytes implements stream.Table.
+func (t *table) ValueBytes() int64 { return t.values }
 
 // Err implements stream.Table.
 func (t *table) Err() error {
