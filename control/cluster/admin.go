@@ -107,7 +107,7 @@ func (a Admin) Digest(ctx context.Context, id uint32, from uint64, timeout time.
 
 // StandaloneStatus describes a node without a cluster as a cluster of one.
 func StandaloneStatus(n *node.Node, id, address string, reports Reports) placement.Status {
-	groups := replicas{n}
+	groups := replicas{node: n}
 	own := groups.View()
 	report := placement.NewReport(0, reports.Health(), placement.Cold{}, own)
 	report.Bill, report.Volume = reports.Bill(), reports.Volume()

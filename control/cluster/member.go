@@ -7,6 +7,7 @@
 //   - failover detects failed members and rolled-back disks.
 //   - watchedCluster connects the watchdog, which detects a stalled disk or a slow node.
 //   - replicas shows the node's replicas to the reconciler.
+//   - censuses finds out whether a split would divide a large group.
 //
 // A member starts in three steps: Open, then node.Open with the options from Connect, then Watch and Start.
 // It stops in reverse order: Stop, then the node's Close, then Close. The connections outlive the
@@ -251,8 +252,10 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	shared := m.shared(n)
 	// The node stays ready for longer than it takes to detect a leader's failure, elect another and learn the result.
 	outage := 2*raftgroup.TimersFor(o.Directory.Identity().Groups).Heartbeat + 2*detector.Timeout
+	groups := replicas{node: n}
+	groups.censuses = newCensuses(groups.counted, n.Now, o.Log)
 	r := reconciler.New(reconciler.Options{
-		Self: m.Members.self, Members: shared, Groups: replicas{n}, Peers: reporters{m.Links},
+		Self: m.Members.self, Members: shared, Groups: groups, Peers: reporters{m.Links},
 		First: m.Members.initialList(), Traits: o.Traits, Directory: o.Directory, ReplaceAfter: o.ReplaceAfter,
 		Cold: reports.Cold, Bill: reports.Bill, Volume: reports.Volume, Health: reports.Health, Wanted: reports.Wanted, Probation: m.watchdog,
 		PerNode: o.PerNode, PerGroup: reportPerGroup, Outage: outage, Log: o.Log, Violations: o.Violations,
@@ -268,6 +271,7 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	serveNode(m.Links, n, o.EdgeKeys, o.Tracer)
 
 	m.Go(r.Run)
+	m.Go(groups.censuses.run)
 	m.Go(m.watchRefusals)
 	m.Go(n.Cold().Identity.Learn)
 	m.Go(func(ctx context.Context) { shared.Follow(ctx, o.Log) })

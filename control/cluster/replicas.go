@@ -5,13 +5,17 @@ import (
 	"fmt"
 
 	"ursula/control/placement"
+	"ursula/core/base/feature"
 	"ursula/core/node"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
 )
 
 // replicas implements reconciler.Groups.
-type replicas struct{ node *node.Node }
+type replicas struct {
+	node     *node.Node
+	censuses *censuses // nil on a standalone node, which splits no group for its size
+}
 
 // View implements reconciler.Groups.
 func (r replicas) View() []placement.Replica {
@@ -19,18 +23,35 @@ func (r replicas) View() []placement.Replica {
 	all := make([]placement.Replica, 0, len(engines))
 	for _, e := range engines {
 		v := e.View()
-		var load group.Load
+		var load placement.Load
 		var stored group.StorePosition
 		if v.Leads {
-			load, stored = e.Replica().Load(r.node.Now()), e.Replica().Stored()
+			load, stored = r.load(e), e.Replica().Stored()
 		}
 		all = append(all, placement.Replica{
 			Group: e.Group(), Leader: v.Leader, Leads: v.Leads, Term: v.Term, Settled: v.Settled,
-			Voters: v.Voters, Learners: v.Learners, Last: v.Last, Applied: v.Applied, Load: placement.Load(load), Stored: placement.Stored(stored),
+			Voters: v.Voters, Learners: v.Learners, Last: v.Last, Applied: v.Applied, Load: load, Stored: placement.Stored(stored),
 			Agreed: placement.Span(v.Agreed), Successor: v.Successor,
 		})
 	}
 	return all
+}
+
+func (r replicas) load(e *raftgroup.Engine) placement.Load {
+	l := e.Replica().Load(r.node.Now())
+	load := placement.Load{Bytes: l.Bytes, Streams: l.Streams, Appends: l.Appends, Unflushed: l.Unflushed}
+	if r.censuses != nil && r.node.ReplicaSet().FeatureVersion() >= feature.LargeGroups {
+		load.Verdict = r.censuses.verdict(e.Group(), l)
+	}
+	return load
+}
+
+// counted returns the replica of a group for its census, or nil.
+func (r replicas) counted(id uint32) countedReplica {
+	if e := r.node.Host().Replica(id); e != nil {
+		return e.Replica()
+	}
+	return nil
 }
 
 // OpenReplica implements reconciler.Groups.

@@ -27,7 +27,8 @@ func (c *Console) servers(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	c.render(w, r, http.StatusOK, "Servers", h.Div(h.Class("heading"), h.H1(g.Text("Servers"))),
-		g.El("live-region", h.ID("live"), c.health(s), totals(s), nodes(s), c.appends(r.Context(), s), groups(s), moves(s)))
+		g.El("live-region", h.ID("live"), c.health(s), totals(s), nodes(s), c.appends(r.Context(), s), groups(s),
+			remarks("Not split", s.Dominated()), remarks("In progress", s.Moves)))
 }
 
 // mayAdminister returns the status and the cause of a refusal, or 0.
@@ -140,11 +141,12 @@ func groups(s placement.Status) g.Node {
 	}))
 }
 
-func moves(s placement.Status) g.Node {
-	if len(s.Moves) == 0 {
+// remarks is a list with a heading, or nothing if there are no lines.
+func remarks(title string, lines []string) g.Node {
+	if len(lines) == 0 {
 		return nil
 	}
-	return h.Section(h.H2(g.Text("In progress")), h.Ul(g.Map(s.Moves, func(m string) g.Node { return h.Li(g.Text(m)) })))
+	return h.Section(h.H2(g.Text(title)), h.Ul(g.Map(lines, func(line string) g.Node { return h.Li(g.Text(line)) })))
 }
 
 // section is a table with a heading.

@@ -125,6 +125,8 @@ type GroupLoad struct {
 	Appends float64 // per second, averaged over about an hour
 
 	Indivisible bool // as in Group
+	// KeepWhole rules out a split for size, because that would not divide the group, or its leader does not know yet.
+	KeepWhole bool
 }
 
 // Change adds a node to a group, removes one, or replaces one by another.

@@ -31,6 +31,8 @@ type Load struct {
 	Appends float64 `json:"w,omitempty"` // per second, averaged over about an hour
 
 	Unflushed int64 `json:"u,omitempty"` // bytes that each replica holds in memory; releases up to 0.4 do not report them
+
+	Verdict // from feature.LargeGroups on
 }
 
 // Report is the state that a node reports to the other members.

@@ -18,13 +18,8 @@ type Split struct {
 
 func (s Split) String() string { return fmt.Sprintf("group %d: split (%s)", s.Group, s.Why) }
 
-// Thresholds for splitting a group.
-const (
-	maxStreams = 250_000 // per group; splitting this many streams pauses writes for about 0.1 s
-	maxBytes   = 1 << 40 // per group; ignored below fewStreams streams, since a split cannot divide a stream
-	fewStreams = 100
-	perNode    = 4 // minimum groups per node; with fewer, the load cannot be spread evenly
-)
+// perNode is the minimum number of groups per node. With fewer, the load cannot be spread evenly.
+const perNode = 4
 
 // maxSplitTerm is the last Raft term in which a group can split: the number by which a child refers to an object of its parent has
 // 19 bits for the term. A split that is planned later is never completed, and holds up the removal of members.
@@ -79,14 +74,12 @@ func (p Placement) separate(g GroupLoad) string {
 	return "the member list gets a group of its own"
 }
 
+// tooLarge returns the reason to split a group for its size, or "" for none.
 func tooLarge(g GroupLoad) string {
-	switch {
-	case g.Streams > maxStreams:
-		return fmt.Sprintf("it has %d streams", g.Streams)
-	case g.Bytes > maxBytes && g.Streams >= fewStreams:
-		return fmt.Sprintf("it has %d GiB", g.Bytes>>30)
+	if g.KeepWhole {
+		return ""
 	}
-	return ""
+	return Size{Streams: g.Streams, Bytes: g.Bytes}.excess()
 }
 
 // tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.

@@ -2,6 +2,7 @@ package placement
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -94,6 +95,10 @@ type GroupStatus struct {
 	Behind     []string `json:"behind,omitempty"`     // voters and learners that answer, but have not caught up
 	Mismatched []string `json:"mismatched,omitempty"` // members whose replicas have other committed voters than the leader
 
+	// DominantKey is set if the group is too large, but is not split because most of it has this affinity key. Clients
+	// choose keys, so quote it for display.
+	DominantKey string `json:"dominant_key,omitempty"`
+
 	Unflushed int64 `json:"-"` // see Load
 }
 
@@ -166,7 +171,7 @@ func (g Group) status() GroupStatus {
 	return GroupStatus{
 		ID: g.ID, Leader: g.Leader, Voters: g.Voters, Learners: g.Learners, Settled: g.Settled,
 		Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends, Slots: g.Slots, Into: g.Into, Stored: g.Stored,
-		Unflushed: g.Load.Unflushed, Mismatched: g.Mismatched,
+		Unflushed: g.Load.Unflushed, Mismatched: g.Mismatched, DominantKey: g.Load.DominantKey,
 	}
 }
 
@@ -251,6 +256,16 @@ func (s Status) Splitting() (n int) {
 		}
 	}
 	return n
+}
+
+// Dominated describes each group that is too large, but is not split because of one affinity key.
+func (s Status) Dominated() (lines []string) {
+	for _, g := range s.Groups {
+		if g.DominantKey != "" {
+			lines = append(lines, fmt.Sprintf("group %d is too large, but most of it has the affinity key %q", g.ID, g.DominantKey))
+		}
+	}
+	return lines
 }
 
 // UnderReplicated counts the groups that have fewer reachable voters than they should.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"ursula/control/membership"
+	"ursula/core/base/feature"
 )
 
 // Member is the currently observed state of a node in the member list.
@@ -74,6 +75,8 @@ type View struct {
 	Groups    []Group
 	Placement Placement // the target of the moves
 	Splitting bool      // a split is in progress
+
+	FeatureVersion uint64 // of the cluster
 }
 
 // wants reports whether the member should be a voter of the group. If the placement has no replica sets
@@ -159,7 +162,7 @@ func (v View) all(cond func(Group) bool) bool {
 // log of a group that this node leads could grow after the followers have reported their positions. Followers that keep
 // up would then appear to lag.
 func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]Report) View {
-	v := View{Splitting: slots.splitting()}
+	v := View{Splitting: slots.splitting(), FeatureVersion: r.FeatureVersion()}
 	for _, m := range r.Members {
 		report, answered := reports[m.ID]
 		v.Members = append(v.Members, Member{
@@ -283,6 +286,7 @@ func (v View) Input(replicas int, shared bool) Input {
 			load = GroupLoad{
 				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots, Indivisible: g.Indivisible,
 				Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends,
+				KeepWhole: v.FeatureVersion >= feature.LargeGroups && !g.Load.Spread,
 			}
 		}
 		p.Groups = append(p.Groups, load)
@@ -305,6 +309,7 @@ func (s Status) Input() (Input, Placement) {
 		if answers[g.Leader] {
 			load = GroupLoad{
 				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots, Bytes: g.Bytes, Streams: g.Streams, Appends: g.Appends,
+				KeepWhole: g.DominantKey != "",
 			}
 		}
 		v.Groups = append(v.Groups, load)

@@ -68,6 +68,9 @@ func printStatus(w io.Writer, s admin.Status, everyGroup bool) error {
 		return err
 	}
 	printSplits(w, s)
+	if lines := s.Dominated(); len(lines) > 0 {
+		fmt.Fprintf(w, "\nNOT SPLIT\n%s\n", strings.Join(lines, "\n"))
+	}
 	for i, m := range s.Moves {
 		if i == 0 {
 			fmt.Fprintln(w, "\nMOVING")

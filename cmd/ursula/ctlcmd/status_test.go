@@ -21,6 +21,16 @@ func TestTheStatusTellsOfSplits(t *testing.T) {
 	}
 }
 
+// A client chooses the key, which must not be able to control the operator's terminal.
+func TestTheStatusNamesADominantKey(t *testing.T) {
+	s := admin.Status{Status: placement.Status{Groups: []placement.GroupStatus{{ID: 0}, {ID: 1, DominantKey: "acme/\u009b2J\u202ejobs"}}}}
+	const want = "\nNOT SPLIT\n" + `group 1 is too large, but most of it has the affinity key "acme/\u009b2J\u202ejobs"` + "\n"
+	var out strings.Builder
+	if err := printStatus(&out, s, false); err != nil || !strings.HasSuffix(out.String(), want) {
+		t.Errorf("%v\n%s", err, out.String())
+	}
+}
+
 // A node that has just started knows no groups. That must not pass for a cluster without problems.
 func TestAnEmptyStatusProvesNothing(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"node":"1"}`) }))
