@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/control/admin"
 	"ursula/control/membership"
 	"ursula/control/placement"
 )
@@ -15,13 +16,14 @@ import (
 type fakeSplit struct {
 	group uint32
 	all   bool
+	ready time.Time // until then, the voters prepare
 }
 
 // Slots also does what the node's leaders do when they read the map of slots.
 func (p port) Slots() placement.Slots {
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	if s := p.w.split; s != nil && p.w.up(p.id) && p.w.groups[s.group].leader == p.id {
+	if s := p.w.split; s != nil && !time.Now().Before(s.ready) && p.w.up(p.id) && p.w.groups[s.group].leader == p.id {
 		p.w.carryOut(*s)
 	}
 	slots := placement.Slots{Of: slices.Clone(p.w.slots), Into: make([]uint32, len(p.w.slots))}
@@ -37,7 +39,7 @@ func (p port) Split(_ context.Context, group uint32, all bool) error {
 			p.w.t.Errorf("group %d splits while group %d does", group, p.w.split.group)
 			return nil
 		}
-		p.w.split = &fakeSplit{group, all}
+		p.w.split = &fakeSplit{group: group, all: all}
 		p.w.slots = append(p.w.slots, 0)
 		return nil
 	})
@@ -126,5 +128,30 @@ func TestAGroupThatSplitsDuringAStoreMigrationIsPlaced(t *testing.T) {
 		w.split, w.slots = &fakeSplit{group: 1}, append(w.slots, 0)
 		w.mu.Unlock()
 		w.await("the new group is placed", func() bool { return len(w.groups) == 26 && spread() })
+	})
+}
+
+// The voters of a large group need minutes to prepare its split.
+func TestAPlannedSplitMayWaitLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := sharing(t, 3)
+		w.slots = []int{64, 64, 64}
+		w.start("1")
+		w.await("the first list", w.settled("1"))
+		w.joins("2", "3")
+		w.await("three members", w.settled("1", "2", "3"))
+		w.mu.Lock()
+		w.split, w.slots = &fakeSplit{group: 1, ready: time.Now().Add(15 * time.Minute)}, append(w.slots, 0)
+		w.mu.Unlock()
+		time.Sleep(14 * time.Minute)
+		for _, id := range []string{"1", "2", "3"} {
+			k := w.running[id].reconciler
+			s := k.Status()
+			if problems := admin.Problems(admin.Status{Status: s}); len(s.Groups) != 3 || s.Splitting() != 1 || len(problems) > 0 || k.Unserved() != "" {
+				t.Errorf("node %s: %d groups, %d splitting, problems %q, unserved %q", id, len(s.Groups), s.Splitting(), problems, k.Unserved())
+			}
+		}
+		time.Sleep(time.Minute)
+		w.await("the new group", func() bool { return len(w.groups) == 4 && w.split == nil })
 	})
 }
