@@ -50,8 +50,9 @@ func newCensuses(replica func(uint32) countedReplica, now func() time.Time, log 
 	return &censuses{replica: replica, now: now, log: log, due: dirty.NewSet[uint32](), taken: make(map[uint32]census)}
 }
 
+// sizeOf returns upper bounds on a group's size, which are known without a census.
 func sizeOf(l group.Load) placement.Size {
-	return placement.Size{Streams: l.Streams, Bytes: l.Bytes}
+	return placement.Size{Streams: l.Streams, EntryBytes: l.MaxEntryBytes, Bytes: l.Bytes}
 }
 
 // verdict returns what is known of a group with the given load, and asks for a census if that is due. It does not block.
@@ -113,8 +114,9 @@ func (c *censuses) take(ctx context.Context, id uint32) error {
 		return err
 	}
 	result := placement.Census{
-		Streams: placement.Portion(count.Streams),
-		Bytes:   placement.Portion(count.Bytes),
+		Streams:    placement.Portion(count.Streams),
+		EntryBytes: placement.Portion(count.EntryBytes),
+		Bytes:      placement.Portion(count.Bytes),
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

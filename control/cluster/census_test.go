@@ -67,7 +67,7 @@ func TestAGroupIsReadOnlyWhenItIsLargeAndHasChanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		unknown, dominated, spread := placement.Verdict{}, placement.Verdict{DominantKey: "acme/jobs"}, placement.Verdict{Spread: true}
 		g := newCountedGroup(t)
-		g.fill(250_000, 0)
+		g.fill(10_000_000, 0)
 		g.poll("small", unknown, 0)
 
 		g.fill(16_000_000, 0)
@@ -94,5 +94,18 @@ func TestAGroupIsReadOnlyWhenItIsLargeAndHasChanged(t *testing.T) {
 		g.poll("failed", unknown, 5)
 		time.Sleep(2 * censusRetry)
 		g.poll("repeated", spread, 6)
+	})
+}
+
+// The tables can be far larger than the entries: before a merge, and after a split.
+func TestOnlyTheCensusTellsTheBytesOfEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newCountedGroup(t)
+		g.load.MaxEntryBytes, g.census.EntryBytes.Total = 4<<30, 2<<30
+		g.poll("large tables", placement.Verdict{}, 1)
+		g.poll("counted", placement.Verdict{EntryBytes: 2 << 30}, 1)
+		g.load.MaxEntryBytes, g.census.EntryBytes.Total = 5<<30, 3<<30
+		g.poll("larger tables", placement.Verdict{}, 2)
+		g.poll("counted again", placement.Verdict{EntryBytes: 3 << 30, Spread: true}, 2)
 	})
 }

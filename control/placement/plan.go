@@ -101,7 +101,8 @@ type Input struct {
 	Nodes    []Node
 	Groups   []GroupLoad
 
-	Splitting bool // a split is in progress
+	Splitting      bool   // a split is in progress
+	FeatureVersion uint64 // of the cluster
 }
 
 // Node is a member as Plan sees it.
@@ -124,7 +125,8 @@ type GroupLoad struct {
 	Streams int64
 	Appends float64 // per second, averaged over about an hour
 
-	Indivisible bool // as in Group
+	EntryBytes  int64 // as in Verdict
+	Indivisible bool  // as in Group
 	// KeepWhole rules out a split for size, because that would not divide the group, or its leader does not know yet.
 	KeepWhole bool
 }

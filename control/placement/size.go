@@ -1,43 +1,56 @@
 package placement
 
-import "fmt"
+import (
+	"fmt"
+
+	"ursula/core/base/feature"
+)
 
 // Thresholds above which a group is too large.
 const (
-	maxStreams = 250_000 // splitting this many streams pauses writes for about 0.1 s
-	maxBytes   = 1 << 40 // ignored below fewStreams streams, since a split cannot divide a stream
-	fewStreams = 100
+	maxStreams    = 10_000_000
+	maxEntryBytes = 2 << 30 // half of what a checkpoint can list at least
+	maxBytes      = 1 << 40 // ignored below fewStreams streams, since a split cannot divide a stream
+	fewStreams    = 100
+
+	// earlierMaxStreams replaces maxStreams below feature.LargeGroups. Release 0.7 pauses writes for about 0.1 s to
+	// split this many streams.
+	earlierMaxStreams = 250_000
 )
 
 // Size holds the amounts for which a group is split.
 type Size struct {
-	Streams int64
-	Bytes   int64 // of the streams' data
+	Streams    int64
+	EntryBytes int64 // of the encoded stream entries
+	Bytes      int64 // of the streams' data
 }
 
-// excess describes the first amount that is above its threshold, or returns "".
-func (s Size) excess() string {
+// excess describes the first amount that is above its threshold at a feature version, or returns "".
+func (s Size) excess(featureVersion uint64) string {
 	switch {
-	case s.Streams > maxStreams:
+	case s.Streams > maxStreams, s.Streams > earlierMaxStreams && featureVersion < feature.LargeGroups:
 		return fmt.Sprintf("it has %d streams", s.Streams)
+	case s.EntryBytes > maxEntryBytes:
+		return fmt.Sprintf("it has %d MiB of stream entries", s.EntryBytes>>20)
 	case s.Bytes > maxBytes && s.Streams >= fewStreams:
 		return fmt.Sprintf("it has %d GiB", s.Bytes>>30)
 	}
 	return ""
 }
 
-// TooLarge reports whether an amount is above its threshold.
-func (s Size) TooLarge() bool { return s.excess() != "" }
+// TooLarge reports whether an amount is above its threshold, from feature.LargeGroups on.
+func (s Size) TooLarge() bool { return s.excess(feature.LargeGroups) != "" }
 
 // Near reports whether a group that had the size s has changed so little that a census of it still holds. Each amount
 // may differ by an eighth of itself or of its threshold, so the cost of censuses follows the changes.
 func (s Size) Near(now Size) bool {
 	near := func(then, now, threshold int64) bool { return max(now-then, then-now) <= max(then, threshold)/8 }
-	return near(s.Streams, now.Streams, maxStreams) && near(s.Bytes, now.Bytes, maxBytes)
+	return near(s.Streams, now.Streams, maxStreams) && near(s.EntryBytes, now.EntryBytes, maxEntryBytes) &&
+		near(s.Bytes, now.Bytes, maxBytes)
 }
 
 // Census says how the amounts of a Size are spread over a group's slots.
-type Census struct{ Streams, Bytes Portion }
+type Census struct{ Streams, EntryBytes, Bytes Portion }
 
 // Portion is an amount in a group, and the part of it that is in the slot with the most.
 type Portion struct {
@@ -54,6 +67,7 @@ func (p Portion) dominated(threshold int64) bool {
 
 // Verdict is what a leader concludes from a census of its group. It is zero without one.
 type Verdict struct {
+	EntryBytes  int64  `json:"e,omitempty"` // as in Size
 	Spread      bool   `json:"d,omitempty"` // the group is too large, and a split would divide it
 	DominantKey string `json:"k,omitempty"` // it is too large, but mostly because of the streams with this affinity key
 }
@@ -63,6 +77,7 @@ type Verdict struct {
 // The bytes come from the census, because Load.Bytes counts whole cold objects. After a split, both groups refer to most
 // of them, so both would seem as large as their parent was.
 func (c Census) Judge(streams int64) (v Verdict) {
+	v.EntryBytes = c.EntryBytes.Total
 	judge := func(p Portion, threshold int64, exceeded bool) {
 		switch {
 		case !exceeded || v.Spread:
@@ -73,6 +88,7 @@ func (c Census) Judge(streams int64) (v Verdict) {
 		}
 	}
 	judge(c.Streams, maxStreams, streams > maxStreams)
+	judge(c.EntryBytes, maxEntryBytes, c.EntryBytes.Total > maxEntryBytes)
 	judge(c.Bytes, maxBytes, c.Bytes.Total > maxBytes && streams >= fewStreams)
 	return v
 }

@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	maxStreams = 250_000
+	maxStreams = 10_000_000
+	gib        = 1 << 30
 	tib        = 1 << 40
 )
 
@@ -47,6 +48,9 @@ func TestAGroupIsSplitForSizeOnlyIfThatDividesIt(t *testing.T) {
 		"one key and many others":       {placement.Census{Streams: jobs(n, n/2)}, true, ""},
 		"others at the threshold":       {placement.Census{Streams: jobs(10*n, n)}, false, "acme/jobs"},
 		"others above the threshold":    {placement.Census{Streams: jobs(10*n, n+1)}, true, ""},
+		"entries at the threshold":      {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(0, 2*gib)}, false, ""},
+		"spread entries":                {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(9, 2*gib)}, true, ""},
+		"entries of one key":            {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(2*gib, 9)}, false, "acme/jobs"},
 		"spread bytes":                  {placement.Census{Streams: jobs(1, 99), Bytes: jobs(9, tib)}, true, ""},
 		"bytes of few streams":          {placement.Census{Streams: jobs(1, 98), Bytes: jobs(9, tib)}, false, ""},
 		"bytes of one key":              {placement.Census{Streams: jobs(1, 99), Bytes: jobs(tib, 9)}, false, "acme/jobs"},
@@ -71,5 +75,66 @@ func TestASplitWaitsForACensusFromFeatureVersion7On(t *testing.T) {
 		if why, _ := sizeSplit(t, version, placement.Load{Streams: 20_000_000}); why != want {
 			t.Errorf("feature version %d: split because %q, want %q", version, why, want)
 		}
+	}
+}
+
+func TestTheEarlierThresholdHoldsBelowFeatureVersion7(t *testing.T) {
+	for version, threshold := range map[uint64]int64{feature.Workers: 250_000, feature.LargeGroups: maxStreams} {
+		for _, streams := range []int64{threshold, threshold + 1} {
+			why, status := sizeSplit(t, version, placement.Load{Streams: streams, Verdict: placement.Verdict{Spread: true}})
+			_, _, forecast := placement.Forecast(status.Input())
+			if want := streams > threshold; (why != "") != want || (len(forecast) > 0) != want {
+				t.Errorf("feature version %d, %d streams: split because %q, forecast %v", version, streams, why, forecast)
+			}
+		}
+	}
+}
+
+// Three nodes get a million streams and 55 GB a day. With two cores, they begin with three groups.
+func TestAYearOfStreamsEndsWithFewGroups(t *testing.T) {
+	for _, c := range []struct {
+		first, last int // groups
+		entryBytes  int64
+	}{
+		{3, 48, 140},
+		{3, 48, 250}, // with UUIDs as the name and as the producer
+		{6, 48, 140},
+		{3, 192, 1000},  // with attributes
+		{192, 192, 140}, // release 0.7 has split them
+	} {
+		v := placement.Input{Replicas: 3, Shared: true, FeatureVersion: feature.LargeGroups}
+		for _, id := range ids(3) {
+			v.Nodes = append(v.Nodes, placement.Node{ID: id, State: membership.Active, Ready: true})
+		}
+		const slots = 3 << 15
+		for id := range c.first {
+			v.Groups = append(v.Groups, placement.GroupLoad{ID: uint32(id), Settled: true, Voters: ids(3), Slots: slots / c.first})
+		}
+		for range 365 {
+			for i := range v.Groups {
+				g := &v.Groups[i]
+				g.Streams += 1e6 * int64(g.Slots) / slots
+				g.Bytes += 55e9 * int64(g.Slots) / slots
+				g.EntryBytes = g.Streams * c.entryBytes
+			}
+			v, _, _ = placement.Forecast(v, placement.Placement{})
+		}
+		if len(v.Groups) != c.last {
+			t.Errorf("%d groups with entries of %d bytes became %d, want %d", c.first, c.entryBytes, len(v.Groups), c.last)
+		}
+	}
+}
+
+// Groups that are far below the thresholds still split for added nodes.
+func TestAddedNodesNeedNoCensus(t *testing.T) {
+	y := newYear(t, 3)
+	y.view.FeatureVersion, y.even = feature.LargeGroups, 2
+	for g := range y.view.Groups {
+		y.view.Groups[g].Slots, y.view.Groups[g].KeepWhole = 1<<16/3, true
+	}
+	y.add(t)
+	y.divide(t)
+	if len(y.view.Groups) != 25 {
+		t.Errorf("four nodes have %d groups", len(y.view.Groups))
 	}
 }

@@ -39,7 +39,7 @@ func NextSplit(v Input, current Placement) (next Split, due bool) {
 	slices.SortStableFunc(groups, func(a, b GroupLoad) int {
 		return cmp.Or(cmp.Compare(b.Slots, a.Slots), cmp.Compare(b.Streams, a.Streams))
 	})
-	for _, why := range []func(GroupLoad) string{current.separate, tooLarge, v.tooFew(current)} {
+	for _, why := range []func(GroupLoad) string{current.separate, v.tooLarge, v.tooFew(current)} {
 		for _, g := range groups {
 			if reason := why(g); reason != "" {
 				return Split{Group: g.ID, All: g.ID == 0 && current.Groups != nil, Why: reason}, true
@@ -75,11 +75,11 @@ func (p Placement) separate(g GroupLoad) string {
 }
 
 // tooLarge returns the reason to split a group for its size, or "" for none.
-func tooLarge(g GroupLoad) string {
+func (v Input) tooLarge(g GroupLoad) string {
 	if g.KeepWhole {
 		return ""
 	}
-	return Size{Streams: g.Streams, Bytes: g.Bytes}.excess()
+	return Size{Streams: g.Streams, EntryBytes: g.EntryBytes, Bytes: g.Bytes}.excess(v.FeatureVersion)
 }
 
 // tooFew returns a function that decides whether to split a group because the cluster has too few groups for its nodes.
@@ -117,10 +117,12 @@ func (v Input) AfterSplit(s Split) Input {
 	child.ID = uint32(len(v.Groups))
 	if !s.All {
 		child.Slots, child.Bytes, child.Streams, child.Appends = parent.Slots/2, parent.Bytes/2, parent.Streams/2, parent.Appends/2
+		child.EntryBytes = parent.EntryBytes / 2
 	}
 	parent.Slots -= child.Slots
 	parent.Bytes -= child.Bytes
 	parent.Streams -= child.Streams
+	parent.EntryBytes -= child.EntryBytes
 	parent.Appends -= child.Appends
 	v.Groups = append(v.Groups, child)
 	return v

@@ -274,7 +274,7 @@ func (s Slots) of(group uint32) (slots int, into uint32) {
 // Input converts the view to the input of Plan. The arguments are the number of replicas per group, and whether all
 // members use the same object store.
 func (v View) Input(replicas int, shared bool) Input {
-	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting}
+	p := Input{Replicas: replicas, Shared: shared, Splitting: v.Splitting, FeatureVersion: v.FeatureVersion}
 	for _, m := range v.Members {
 		p.Nodes = append(p.Nodes, Node{
 			ID: m.ID, Zone: m.Zone, State: m.State, Ready: m.Reachable, Full: m.Health.Unfit != "", Gone: m.Gone,
@@ -286,7 +286,7 @@ func (v View) Input(replicas int, shared bool) Input {
 			load = GroupLoad{
 				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots, Indivisible: g.Indivisible,
 				Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends,
-				KeepWhole: v.FeatureVersion >= feature.LargeGroups && !g.Load.Spread,
+				EntryBytes: g.Load.EntryBytes, KeepWhole: v.FeatureVersion >= feature.LargeGroups && !g.Load.Spread,
 			}
 		}
 		p.Groups = append(p.Groups, load)
@@ -297,7 +297,7 @@ func (v View) Input(replicas int, shared bool) Input {
 // Input converts the status to the two arguments of Plan: the cluster state and the current placement. Fields that a
 // status does not contain, such as Input.PerNode, are left zero.
 func (s Status) Input() (Input, Placement) {
-	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0}
+	v := Input{Replicas: s.PerGroup, Shared: s.PerGroup > 0, FeatureVersion: s.FeatureVersion}
 	now := Placement{Version: s.Placement}
 	answers := map[string]bool{}
 	for _, m := range s.Members {
