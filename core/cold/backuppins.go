@@ -9,18 +9,20 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 	"ursula/core/stream/slot"
 )
 
-// backupPin holds the keys of the objects that one backup needs. The group's leader learns them by reading the backup.
+// backupPin holds the objects that one backup needs. The group's leader learns them by reading the backup.
 type backupPin struct {
-	keys   map[string]bool // nil until the backup has been read
-	readAt time.Time       // earliest time of the next attempt to read it
-	err    error           // why the last attempt failed
+	keys   *deletion.ObjectSet // nil until the backup has been read
+	readAt time.Time           // earliest time of the next attempt to read it
+	err    error               // why the last attempt failed
 }
 
 // backupPins knows which cold objects a group's named backups may need. The group must not delete these objects, even
@@ -42,14 +44,14 @@ func (r *replica) pinned() backupPins { return backupPins{r.Backups(), r.publish
 func (p backupPins) keptBy(n BackupNote, key string) bool {
 	id, _ := coldobject.ParseAnyKey(key)
 	k := p.keeper(n)
-	return k.keeps(id, key)
+	return k.keeps(id)
 }
 
 // keeper is a snapshot of what is known about the objects that a backup needs.
 type keeper struct {
 	id   manifest.BackupID
 	to   uint64
-	keys map[string]bool // see backupPin
+	keys *deletion.ObjectSet // see backupPin
 
 	used, current bool // it has kept an object; it is in keptObjects.keepers
 }
@@ -62,8 +64,8 @@ func (p backupPins) keeper(n BackupNote) keeper {
 	return k
 }
 
-func (k *keeper) keeps(id coldobject.ID, key string) bool {
-	return k.to == 0 || id.Object <= k.to && (k.keys == nil || k.keys[key])
+func (k *keeper) keeps(id coldobject.ID) bool {
+	return k.to == 0 || id.Object <= k.to && (k.keys == nil || k.keys.Has(id))
 }
 
 // keptObjects holds the garbage that backups keep, which can be most of a store. Each object is assigned to one backup,
@@ -107,7 +109,7 @@ func (o *keptObjects) update(pins backupPins) (freed []string) {
 func (o *keptObjects) keeperOf(key string) *keeper {
 	id, _ := coldobject.ParseAnyKey(key)
 	for _, k := range o.keepers {
-		if k.keeps(id, key) {
+		if k.keeps(id) {
 			return k
 		}
 	}
@@ -122,6 +124,8 @@ type backupLoader struct {
 	replicas *replicaSet
 	tasks    *taskRunner
 	log      *slog.Logger
+	pacer    *pacer.Pacer
+	tables   *deletion.TableCache
 	parts    backupParts
 }
 
@@ -183,9 +187,11 @@ func (l *backupLoader) readBackups(ctx context.Context) bool {
 		if pin == nil || now.Before(pin.readAt) {
 			continue
 		}
-		var keys map[string]bool
+		var keys *deletion.ObjectSet
 		l.tasks.start(func() (err error) {
-			keys, err = l.parts.neededOf(ctx, l.claim.Load(), l.store, n, r.ID())
+			job := l.pacer.Begin(pacer.Deletion, 0, nil)
+			defer job.End()
+			keys, err = l.parts.neededOf(pacer.With(ctx, job), l.claim.Load(), l.store, l.tables, n, r.ID())
 			return err
 		}, func(err error) {
 			reported := errors.Is(err, errIncomplete) && errors.Is(pin.err, errIncomplete)
@@ -245,7 +251,7 @@ type backupParts struct {
 // partsCacheTime is how long backupParts uses its cached copy of a backup before it reads the backup again.
 const partsCacheTime = time.Minute
 
-// neededOf returns the keys of the objects that a group must keep for a backup. There are two kinds:
+// neededOf returns the objects that a group must keep for a backup. There are two kinds:
 //   - all objects that the group's own part of the backup needs, including objects inherited from its parent;
 //   - objects of this group that its descendants' parts need. Descendants are the groups that were split from it,
 //     directly or not.
@@ -253,31 +259,39 @@ const partsCacheTime = time.Minute
 // Normally a descendant keeps such an object from being deleted, by holding a shared object reference. But when the
 // cluster is restored from the object store, that reference is dropped if no live stream uses the object. A backup may
 // still need the object then. So the group that owns the object must keep it.
-func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, n BackupNote, group uint32) (map[string]bool, error) {
+//
+// The group's own part is read without the cache of tables, so that a pin and the gate's veto do not rest on the same result.
+func (c *backupParts) neededOf(ctx context.Context, of *claim, objects objstore.Store, tables *deletion.TableCache, n BackupNote, group uint32) (*deletion.ObjectSet, error) {
 	if err := c.load(ctx, of, n, group); err != nil {
 		return nil, err
 	}
-	keys, own := make(map[string]bool), c.part(group)
+	own := c.part(group)
 	if own == nil && !c.predates(n, group) {
 		return nil, errIncomplete
 	} else if own == nil {
-		return keys, nil
+		return deletion.NewObjectSet(nil), nil
+	}
+	var ids []coldobject.ID
+	for _, key := range own.Root.Keys() { // no other object has the number of a private one
+		id, _ := coldobject.ParseAnyKey(key)
+		ids = append(ids, id)
 	}
 	for _, part := range c.parts {
-		if part != own && !mayShare(&of.store, &part.Root, &own.Root) {
-			continue
+		var needed []uint64
+		var err error
+		if part == own {
+			needed, err = deletion.StreamObjects(ctx, objects, &part.Root)
+		} else if mayShare(&of.store, &part.Root, &own.Root) {
+			needed, err = deletion.Manifest{Objects: objects, Identity: of.store}.SharedWith(ctx, tables, &part.Root, group)
 		}
-		needed, err := NeededBy(ctx, objects, &part.Root)
 		if err != nil {
 			return nil, err
 		}
-		for key := range needed {
-			if id, _ := coldobject.ParseAnyKey(key); part == own || id.Group == group {
-				keys[key] = true
-			}
+		for _, object := range needed {
+			ids = append(ids, coldobject.Of(part.Root.Group, object))
 		}
 	}
-	return keys, nil
+	return deletion.NewObjectSet(ids), nil
 }
 
 // load reads the parts of a backup into the cache. It fails unless the parts together cover all slots (the hash

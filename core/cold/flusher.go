@@ -164,13 +164,14 @@ func NewFlusher(o Options) *Flusher {
 		}
 	}
 	f.backups = &backupLoader{store: o.Store, manifest: o.Manifest, claim: &f.claim, replicas: f.replicas, tasks: f.tasks, log: o.Logger}
+	f.backups.pacer, f.backups.tables = o.Pacer, deletion.NewTableCache(o.Pacer)
 	f.compactor = &compactor{
 		settings: compactionOf(&o), hasManifest: o.Manifest != nil, store: o.Store, reader: o.Reader, replicas: f.replicas,
 		uploads: f.uploads, tasks: f.tasks, movable: o.Movable, maxBytes: o.CompactedBytes, log: o.Logger, count: &f.count, kick: f.Kick,
 		pace: f.pace, now: o.Now, schedule: scheduleFor(o.EraseWithin),
 	}
 	f.sweepTurn = &sweepTurn{uploads: f.uploads, reclaim: f.reclaimer.reclaim, kick: f.Kick}
-	f.inspector = &inspector{options: &o, claim: &f.claim, replicas: f.replicas, log: o.Logger, count: &f.count, tables: deletion.NewTableCache(o.Pacer)}
+	f.inspector = &inspector{options: &o, claim: &f.claim, replicas: f.replicas, log: o.Logger, count: &f.count, tables: f.backups.tables}
 	for i := range f.inspector.tasks {
 		f.inspector.tasks[i].kick = f.Kick
 	}

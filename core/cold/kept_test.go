@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 )
 
@@ -15,12 +16,12 @@ func TestKeptGarbageIsSetAsideUntilItsBackupGoes(t *testing.T) {
 	p, pins := &published{unneeded: map[string]time.Time{}}, backupPins{read: map[manifest.BackupID]*backupPin{}}
 	for day := range uint64(days) {
 		n := BackupNote{BackupID: manifest.BackupID{Name: fmt.Sprint("day-", day)}, To: (day + 1) * perDay}
-		pin := &backupPin{keys: map[string]bool{}}
+		var ids []coldobject.ID
 		for i := range uint64(perDay) {
-			key := coldobject.ID{Object: n.To - i}.Key()
-			p.unneeded[key], pin.keys[key] = time.Time{}, true
+			id := coldobject.ID{Object: n.To - i}
+			p.unneeded[id.Key()], ids = time.Time{}, append(ids, id)
 		}
-		pins.notes, pins.read[n.BackupID] = append(pins.notes, n), pin
+		pins.notes, pins.read[n.BackupID] = append(pins.notes, n), &backupPin{keys: deletion.NewObjectSet(ids)}
 	}
 	for _, want := range []int{0, perDay} {
 		keys := p.deletable(time.Now(), pins, maxGarbage)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -312,20 +311,10 @@ func (i *inspection) keepNeeds(ctx context.Context, root *manifest.Root, v Veto)
 	return nil
 }
 
-// needed returns those of a root's StreamObjects that matter. Like that function, it fails if a table is missing.
-func (i *inspection) needed(ctx context.Context, root *manifest.Root, matters func(object uint64) bool) (objects []uint64, err error) {
-	if err := checkFormat(root); err != nil {
-		return nil, err
-	}
-	if err = i.listing.require(ctx, tableKeys(root)); err == nil {
-		began := time.Now()
-		objects, err = i.Tables.needed(ctx, i.stackOf(root), matters)
-		i.reading += time.Since(began)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
-	}
-	return objects, nil
+// needed calls Manifest.needed, and records how long that takes.
+func (i *inspection) needed(ctx context.Context, root *manifest.Root, matters func(object uint64) bool) ([]uint64, error) {
+	defer func(began time.Time) { i.reading += time.Since(began) }(time.Now())
+	return i.Manifest.needed(ctx, i.Tables, i.listing, root, matters)
 }
 
 // keepNamed vetoes a root's own keys, and the given sorted objects of its streams.

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ursula/core/base/formats"
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -51,6 +52,7 @@ func StreamObjects(ctx context.Context, objects objstore.Store, root *manifest.R
 	}
 	found := make(map[uint64]bool)
 	err := manifest.Each(objstore.ReadOnce(ctx), objects, root, func(name string, entry []byte) error {
+		pacer.From(ctx).Yield()
 		e, err := stream.DecodeEntry(entry)
 		if err != nil {
 			return fmt.Errorf("entry of %q: %w", name, err)
@@ -64,6 +66,25 @@ func StreamObjects(ctx context.Context, objects objstore.Store, root *manifest.R
 		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
 	}
 	return slices.Sorted(maps.Keys(found)), nil
+}
+
+// SharedWith returns those of a root's StreamObjects that another group has created.
+func (m Manifest) SharedWith(ctx context.Context, tables *TableCache, root *manifest.Root, owner uint32) ([]uint64, error) {
+	return m.needed(ctx, tables, newListing(m.Objects), root, func(object uint64) bool { return coldobject.Of(root.Group, object).Group == owner })
+}
+
+// needed returns those of a root's StreamObjects that matter. Like that function, it fails if a table is missing.
+func (m *Manifest) needed(ctx context.Context, tables *TableCache, l *listing, root *manifest.Root, matters func(uint64) bool) (objects []uint64, err error) {
+	if err := checkFormat(root); err != nil {
+		return nil, err
+	}
+	if err = l.require(ctx, tableKeys(root)); err == nil {
+		objects, err = tables.needed(ctx, m.stackOf(root), matters)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the tables of group %d: %w", root.Group, err)
+	}
+	return objects, nil
 }
 
 // checkFormat refuses a root of a later release, which may need objects in other ways.

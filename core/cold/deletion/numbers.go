@@ -1,10 +1,13 @@
 package deletion
 
 import (
+	"cmp"
 	"encoding/binary"
 	"iter"
 	"maps"
 	"slices"
+
+	"ursula/core/cold/coldobject"
 )
 
 // numbers is an immutable set of object numbers. It stores the differences between them, which mostly take one byte.
@@ -64,4 +67,39 @@ func (r references) all() iter.Seq2[uint64, uint32] {
 func (r references) Memory() int {
 	const overhead = 256 // of an entry in the cache
 	return overhead + cap(r.objects.differences) + 4*len(r.ranges)
+}
+
+// ObjectSet is an immutable set of cold objects that takes about two bytes for each.
+type ObjectSet struct {
+	pages map[uint32][]numbers // by group, in ascending order
+}
+
+// NewObjectSet returns the set of the given objects, which may repeat.
+func NewObjectSet(ids []coldobject.ID) *ObjectSet {
+	const perPage = 64 // a lookup decodes one page
+	byGroup, s := make(map[uint32][]uint64), &ObjectSet{make(map[uint32][]numbers)}
+	for _, id := range ids {
+		byGroup[id.Group] = append(byGroup[id.Group], id.Object)
+	}
+	for group, objects := range byGroup {
+		slices.Sort(objects)
+		for page := range slices.Chunk(slices.Compact(objects), perPage) {
+			s.pages[group] = append(s.pages[group], numbersOf(page))
+		}
+	}
+	return s
+}
+
+// Has reports whether the set has an object.
+func (s *ObjectSet) Has(id coldobject.ID) bool {
+	pages := s.pages[id.Group]
+	i, _ := slices.BinarySearchFunc(pages, id.Object, func(page numbers, object uint64) int { return cmp.Compare(page.highest, object) })
+	if i < len(pages) {
+		for object := range pages[i].all() {
+			if object >= id.Object {
+				return object == id.Object
+			}
+		}
+	}
+	return false
 }
