@@ -148,6 +148,7 @@ func TestGateReadsALargeTableOnce(t *testing.T) {
 		store.failEvery = 0
 		needed, err := cold.NeededBy(t.Context(), w.store, w.root(t, 0))
 		noError(t, err)
+		inspect(slices.Collect(maps.Keys(needed))...) // the scrub may have left a table of changes
 		w.delete(bulkyName(streams / 2))
 		pass(testInterval)
 		if _, read := inspect(unusedKey(0)); read > whole/16 {
