@@ -74,7 +74,7 @@ func (c *censuses) lookUp(id uint32, l group.Load) (v placement.Verdict, due boo
 	if !known || last.load.Share != l.Share {
 		return v, true
 	}
-	v = last.Judge(l.Streams)
+	v = last.Verdict(l.Streams)
 	if !sizeOf(last.load).Near(sizeOf(l)) || time.Since(last.at) > censusAge {
 		return placement.Verdict{DominantKey: v.DominantKey}, true // good enough for the status, but not for a split
 	}

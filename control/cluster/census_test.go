@@ -101,11 +101,11 @@ func TestAGroupIsReadOnlyWhenItIsLargeAndHasChanged(t *testing.T) {
 func TestOnlyTheCensusTellsTheBytesOfEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newCountedGroup(t)
-		g.load.MaxEntryBytes, g.census.EntryBytes.Total = 4<<30, 2<<30
+		g.load.MaxEntryBytes, g.census.EntryBytes.Total = 6<<30, 3<<30
 		g.poll("large tables", placement.Verdict{}, 1)
-		g.poll("counted", placement.Verdict{EntryBytes: 2 << 30}, 1)
-		g.load.MaxEntryBytes, g.census.EntryBytes.Total = 5<<30, 3<<30
+		g.poll("counted", placement.Verdict{EntryBytes: 3 << 30}, 1)
+		g.load.MaxEntryBytes, g.census.EntryBytes.Total = 7<<30, 4<<30
 		g.poll("larger tables", placement.Verdict{}, 2)
-		g.poll("counted again", placement.Verdict{EntryBytes: 3 << 30, Spread: true}, 2)
+		g.poll("counted again", placement.Verdict{EntryBytes: 4 << 30, Spread: true}, 2)
 	})
 }

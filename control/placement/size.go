@@ -9,7 +9,7 @@ import (
 // Thresholds above which a group is too large.
 const (
 	maxStreams    = 10_000_000
-	maxEntryBytes = 2 << 30 // half of what a checkpoint can list at least
+	maxEntryBytes = 3 << 30 // well within what a checkpoint can list
 	maxBytes      = 1 << 40 // ignored below fewStreams streams, since a split cannot divide a stream
 	fewStreams    = 100
 
@@ -72,13 +72,13 @@ type Verdict struct {
 	DominantKey string `json:"k,omitempty"` // it is too large, but mostly because of the streams with this affinity key
 }
 
-// Judge returns the verdict on a group that now has the given number of streams.
+// Verdict returns the verdict on a group that now has the given number of streams.
 //
 // The bytes come from the census, because Load.Bytes counts whole cold objects. After a split, both groups refer to most
 // of them, so both would seem as large as their parent was.
-func (c Census) Judge(streams int64) (v Verdict) {
+func (c Census) Verdict(streams int64) (v Verdict) {
 	v.EntryBytes = c.EntryBytes.Total
-	judge := func(p Portion, threshold int64, exceeded bool) {
+	check := func(p Portion, threshold int64, exceeded bool) {
 		switch {
 		case !exceeded || v.Spread:
 		case !p.dominated(threshold):
@@ -87,8 +87,8 @@ func (c Census) Judge(streams int64) (v Verdict) {
 			v.DominantKey = p.Key
 		}
 	}
-	judge(c.Streams, maxStreams, streams > maxStreams)
-	judge(c.EntryBytes, maxEntryBytes, c.EntryBytes.Total > maxEntryBytes)
-	judge(c.Bytes, maxBytes, c.Bytes.Total > maxBytes && streams >= fewStreams)
+	check(c.Streams, maxStreams, streams > maxStreams)
+	check(c.EntryBytes, maxEntryBytes, c.EntryBytes.Total > maxEntryBytes)
+	check(c.Bytes, maxBytes, c.Bytes.Total > maxBytes && streams >= fewStreams)
 	return v
 }

@@ -48,9 +48,9 @@ func TestAGroupIsSplitForSizeOnlyIfThatDividesIt(t *testing.T) {
 		"one key and many others":       {placement.Census{Streams: jobs(n, n/2)}, true, ""},
 		"others at the threshold":       {placement.Census{Streams: jobs(10*n, n)}, false, "acme/jobs"},
 		"others above the threshold":    {placement.Census{Streams: jobs(10*n, n+1)}, true, ""},
-		"entries at the threshold":      {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(0, 2*gib)}, false, ""},
-		"spread entries":                {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(9, 2*gib)}, true, ""},
-		"entries of one key":            {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(2*gib, 9)}, false, "acme/jobs"},
+		"entries at the threshold":      {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(0, 3*gib)}, false, ""},
+		"spread entries":                {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(9, 3*gib)}, true, ""},
+		"entries of one key":            {placement.Census{Streams: jobs(1, 9), EntryBytes: jobs(3*gib, 9)}, false, "acme/jobs"},
 		"spread bytes":                  {placement.Census{Streams: jobs(1, 99), Bytes: jobs(9, tib)}, true, ""},
 		"bytes of few streams":          {placement.Census{Streams: jobs(1, 98), Bytes: jobs(9, tib)}, false, ""},
 		"bytes of one key":              {placement.Census{Streams: jobs(1, 99), Bytes: jobs(tib, 9)}, false, "acme/jobs"},
@@ -59,7 +59,7 @@ func TestAGroupIsSplitForSizeOnlyIfThatDividesIt(t *testing.T) {
 		"objects shared with a sibling": {placement.Census{Streams: jobs(1, 999), Bytes: jobs(9, tib/2)}, false, ""},
 	} {
 		streams := c.census.Streams.Total
-		why, status := sizeSplit(t, feature.LargeGroups, placement.Load{Streams: streams, Bytes: 2 * tib, Verdict: c.census.Judge(streams)})
+		why, status := sizeSplit(t, feature.LargeGroups, placement.Load{Streams: streams, Bytes: 2 * tib, Verdict: c.census.Verdict(streams)})
 		if key := status.Groups[0].DominantKey; (why != "") != c.split || key != c.key {
 			t.Errorf("%s: split because %q, dominant key %q", name, why, key)
 		}
@@ -97,7 +97,8 @@ func TestAYearOfStreamsEndsWithFewGroups(t *testing.T) {
 		entryBytes  int64
 	}{
 		{3, 48, 140},
-		{3, 48, 250}, // with UUIDs as the name and as the producer
+		{3, 48, 283}, // with UUIDs as the name and as the producer
+		{3, 48, 420},
 		{6, 48, 140},
 		{3, 192, 1000},  // with attributes
 		{192, 192, 140}, // release 0.7 has split them
