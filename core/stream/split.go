@@ -83,7 +83,7 @@ func (m *Machine) Child() *Child { return m.child }
 
 // split applies OpSplit. Repeating it for the same child has no effect.
 func (m *Machine) split(c *Command) Result {
-	if slices.ContainsFunc(m.movedSlots, func(g MovedSlots) bool { return g.Group == c.Group }) {
+	if m.hasSplitOff(c.Group) {
 		return Result{}
 	}
 	kept, moved, ok := m.divide(c.AllSlots)
@@ -99,6 +99,10 @@ func (m *Machine) split(c *Command) Result {
 	m.moveSlots(other)
 	m.child = newChild(c, other)
 	return Result{}
+}
+
+func (m *Machine) hasSplitOff(child uint32) bool {
+	return slices.ContainsFunc(m.movedSlots, func(g MovedSlots) bool { return g.Group == child })
 }
 
 // divide returns the slots that the group keeps in a split, and those that it gives away. ok is false if it has too few.

@@ -83,7 +83,7 @@ func (m *Machine) EndPreparation(p *SplitPreparation) error {
 // reading its index.
 func (m *Machine) Prepared(child uint32, all bool) bool {
 	_, moved, ok := m.divide(all)
-	return !ok || m.streams.disk == nil || m.streams.preparedFor(child, moved)
+	return !ok || m.hasSplitOff(child) || m.streams.disk == nil || m.streams.preparedFor(child, moved)
 }
 
 func (t *streamSet) preparedFor(child uint32, moved slot.Share) bool {

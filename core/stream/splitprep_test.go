@@ -122,3 +122,18 @@ func TestAnUnfinishedPreparationIsNotUsed(t *testing.T) {
 		t.Errorf("after a split at row 10, the scan ended at row %d with %v, and %d + %d streams are left", rows, err, m.Streams(), child.Streams())
 	}
 }
+
+// A leader proposes a split again if it has not learned the outcome. And a split may be applied just before a preparation
+// begins, whose scan would then keep the node from opening the child.
+func TestARepeatedSplitReadsNoRow(t *testing.T) {
+	m, split := flushedIdleGroup(t, 100), &Command{Op: OpSplit, Group: 1}
+	m.Apply(split, nil)
+	table := oldestTable(m)
+	table.reads = 0
+	if err := m.FetchEntry(AppendToBatch(BeginBatch(nil), split)).Read(); err != nil || table.reads != 0 {
+		t.Errorf("the repeated entry read %d rows, with the error %v", table.reads, err)
+	}
+	if m.BeginPreparation(1, false) != nil {
+		t.Error("the machine prepares a split that it has applied")
+	}
+}
