@@ -128,7 +128,7 @@ func (c *clusterWorkload) wantFinals(p *peer, finals []linear.Final) {
 		if err != nil || !slices.EqualFunc(infos, tails, func(i stream.Info, tail uint64) bool { return i.Tail == tail }) {
 			t.Errorf("node %s: %v are %+v, want the tails %v: %v", p.id, names, infos, tails, err)
 		}
-		err = p.Streams().Each(t.Context(), "v1/"+prefix, func(i stream.Info) bool {
+		err = eachListed(t.Context(), p.Node, "v1/"+prefix, func(i stream.Info) bool {
 			got = append(got, i.Name)
 			return true
 		})

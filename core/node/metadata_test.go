@@ -34,7 +34,7 @@ func TestStreamsByPrefix(t *testing.T) {
 		}
 		for prefix, others := range map[string][]string{"room/": nil, "room": {"room", "rooms/1"}, "": {"room", "rooms/1", "a", "z"}, "zz": nil} {
 			got := make(map[string]int)
-			err := n.Streams().Each(t.Context(), "v1/"+prefix, func(info stream.Info) bool {
+			err := eachListed(t.Context(), n, "v1/"+prefix, func(info stream.Info) bool {
 				got[info.Name.Path()]++
 				return true
 			})

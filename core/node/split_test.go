@@ -130,7 +130,7 @@ func TestGroupsSplitUnderWrites(t *testing.T) {
 					t.Errorf("node %s: the entry is %q, %v", p.id, value, err)
 				}
 				var listed []stream.Name
-				if err := p.Streams().Each(t.Context(), "v1/", func(i stream.Info) bool { listed = append(listed, i.Name); return true }); err != nil {
+				if err := eachListed(t.Context(), p.Node, "v1/", func(i stream.Info) bool { listed = append(listed, i.Name); return true }); err != nil {
 					t.Errorf("node %s lists streams: %v", p.id, err)
 				}
 				slices.Sort(listed)

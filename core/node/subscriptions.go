@@ -1,8 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +22,7 @@ import (
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/wake"
 )
 
 // subscriptionMetadata implements subscription.Metadata.
@@ -262,57 +265,61 @@ func (s subscriptionStreams) settle(ctx context.Context, unsettled []bool, names
 	return all.Wait()
 }
 
-// Each implements subscription.Streams.
-func (s subscriptionStreams) Each(ctx context.Context, prefix string, visit func(stream.Info) bool) error {
-	for cursor := subscription.Cursor(nil); ; {
-		found, next, err := s.List(ctx, prefix, cursor)
-		if err != nil || slices.ContainsFunc(found, func(info stream.Info) bool { return !visit(info) }) || len(next) == 0 {
-			return err
-		}
-		cursor = next
-	}
-}
-
 // List implements subscription.Streams. It reads one page from each of the cursor's first groups.
 func (s subscriptionStreams) List(ctx context.Context, prefix string, from subscription.Cursor) ([]stream.Info, subscription.Cursor, error) {
-	if len(from) == 0 {
-		from = make(subscription.Cursor, s.groups.Map().Initial())
-		for id := range from {
-			from[id] = subscription.GroupCursor{Group: uint32(id), First: stream.Name(prefix)}
+	groups := from.Groups
+	if len(groups) == 0 {
+		for id := range uint32(s.groups.Map().Initial()) {
+			groups = append(groups, subscription.GroupCursor{Group: id, First: stream.Name(prefix), After: from.After[id]})
 		}
 	}
-	count := min(len(from), replica.GroupsAtOnce)
-	pages, rest := make([][]stream.Info, count), make([]subscription.Cursor, count)
-	all, ctx := errgroup.WithContext(ctx)
-	for i, at := range from[:count] {
+	pages := make([]forward.Listed, min(len(groups), replica.GroupsAtOnce))
+	all, asking := errgroup.WithContext(ctx)
+	for i, at := range groups[:len(pages)] {
 		all.Go(func() (err error) {
-			pages[i], rest[i], err = s.page(ctx, prefix, at)
+			pages[i], err = s.groups.List(asking, at.Group, forward.List{Prefix: prefix, First: at.First, After: at.After})
 			return err
 		})
 	}
 	if err := all.Wait(); err != nil {
-		return nil, nil, err
+		return nil, subscription.Cursor{}, err
 	}
-	return slices.Concat(pages...), slices.Concat(append(rest, from[count:])...), nil
+	var found []stream.Info
+	next := subscription.Cursor{After: from.After, Reached: make(wake.Stamps)}
+	maps.Copy(next.Reached, from.Reached)
+	for i, page := range pages {
+		at := groups[i]
+		if at.First == stream.Name(prefix) && page.Stamp != 0 { // later pages do not show the changes of earlier names
+			next.Reached[at.Group] = page.Stamp
+		}
+		rest, err := s.after(ctx, prefix, at, page, from.After)
+		if err != nil {
+			return nil, subscription.Cursor{}, err
+		}
+		found, next.Groups = append(found, page.Streams...), append(next.Groups, rest...)
+	}
+	next.Groups = append(next.Groups, groups[len(pages):]...)
+	return found, next, nil
 }
 
-// page lists some streams of a group, and returns the next cursor. The last page continues with the group's children, which have the
-// streams that splits have moved.
-func (s subscriptionStreams) page(ctx context.Context, prefix string, at subscription.GroupCursor) (found []stream.Info, next subscription.Cursor, err error) {
-	listed, err := s.groups.List(ctx, at.Group, forward.List{Prefix: prefix, First: at.First})
-	if err != nil {
-		return nil, nil, err
+// after returns where a listing goes on after a page. The last page continues with the group's children, which have the streams that
+// splits have moved. A child without a stamp was split off after its parent's, and its streams have kept their stamps.
+func (s subscriptionStreams) after(
+	ctx context.Context, prefix string, at subscription.GroupCursor, page forward.Listed, stamps wake.Stamps,
+) (next []subscription.GroupCursor, err error) {
+	if page.Next == "" && len(page.Streams) >= replica.MaxListed {
+		page.Next = page.Streams[len(page.Streams)-1].Name + "\x00"
 	}
-	if found = listed.Streams; len(found) >= replica.MaxListed {
-		return found, subscription.Cursor{{Group: at.Group, First: found[len(found)-1].Name + "\x00"}}, nil
+	if page.Next != "" {
+		return []subscription.GroupCursor{{Group: at.Group, First: page.Next, After: at.After}}, nil
 	}
-	for _, child := range listed.Children {
+	for _, child := range page.Children {
 		if err := s.groups.Follow(ctx, at.Group, child); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		next = append(next, subscription.GroupCursor{Group: child, First: stream.Name(prefix)})
+		next = append(next, subscription.GroupCursor{Group: child, First: stream.Name(prefix), After: cmp.Or(stamps[child], at.After)})
 	}
-	return found, next, nil
+	return next, nil
 }
 
 // Check implements subscription.Streams.

@@ -3,18 +3,25 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
+	"ursula/core/subscription"
+	"ursula/core/subscription/wake"
 )
 
 // release07 answers lists as release 0.7 does, which ignores the fields that it does not know.
 type release07 struct{ forward.Node }
 
 func (n release07) ListHere(ctx context.Context, l *forward.List) (forward.Listed, error) {
-	return n.Node.ListHere(ctx, &forward.List{Group: l.Group, Prefix: l.Prefix, First: l.First, Limit: l.Limit, Metadata: l.Metadata, Home: l.Home})
+	listed, err := n.Node.ListHere(ctx, &forward.List{Group: l.Group, Prefix: l.Prefix, First: l.First, Limit: l.Limit, Metadata: l.Metadata, Home: l.Home})
+	listed.Stamp = 0
+	return listed, err
 }
 
 // Time is virtual, and passes only while messages travel, so it counts the round trips.
@@ -76,4 +83,98 @@ func inHome(n *Node, group uint32) string {
 			return id
 		}
 	}
+}
+
+// listPaths lists to the end, and returns the sorted paths and the stamps that the listing has reached.
+func listPaths(ctx context.Context, n *Node, prefix string, after wake.Stamps) (paths []string, reached wake.Stamps, err error) {
+	cursor := subscription.Cursor{After: after}
+	for more := true; more; more = len(cursor.Groups) > 0 {
+		var found []stream.Info
+		if found, cursor, err = n.Streams().List(ctx, prefix, cursor); err != nil {
+			return nil, nil, err
+		}
+		for _, info := range found {
+			paths = append(paths, info.Name.Path())
+		}
+	}
+	slices.Sort(paths)
+	return paths, cursor.Reached, nil
+}
+
+// eachListed visits the streams that a subscription finds under a prefix, until visit returns false.
+func eachListed(ctx context.Context, n *Node, prefix string, visit func(stream.Info) bool) error {
+	for cursor := (subscription.Cursor{}); ; {
+		found, next, err := n.Streams().List(ctx, prefix, cursor)
+		if err != nil || slices.ContainsFunc(found, func(info stream.Info) bool { return !visit(info) }) || len(next.Groups) == 0 {
+			return err
+		}
+		cursor = next
+	}
+}
+
+// The stamps from one node hold on all others, with or without a replica, and in the children of later splits.
+func TestListingsResumeAtTheirStamps(t *testing.T) {
+	onTrio(t, scattered, func(t *testing.T, c *trio) {
+		create := func(prefix string) (paths []string) {
+			for i := range 8 {
+				paths = append(paths, fmt.Sprint(prefix, i))
+				mustCreate(t, c.peers[0].Node, creation(stream.Name("v1/"+paths[i]), octets))
+			}
+			return paths
+		}
+		var stamps wake.Stamps
+		want := func(paths []string) {
+			t.Helper()
+			after := stamps
+			for _, p := range c.peers {
+				got, reached, err := listPaths(t.Context(), p.Node, "v1/", after)
+				if stamps = reached; err != nil || !slices.Equal(got, paths) {
+					t.Fatalf("node %s lists %v after %v, want %v: %v", p.id, got, after, paths, err)
+				}
+			}
+		}
+		want(create("a"))
+		want(nil)
+		mustAppend(t, c.peers[1].Node, addition("v1/a3", octets, []byte("x")))
+		want([]string{"a3"})
+
+		before := create("b")
+		c.split(c.split(1, true), false)
+		want(append(before, create("c")...))
+		want(nil)
+
+		for _, p := range c.peers {
+			c.calls.Serve(p.id, forward.NewServer(release07{p.Peer()}))
+		}
+		paths := create("d")
+		for _, p := range c.peers {
+			got, _, err := listPaths(t.Context(), p.Node, "v1/d", stamps)
+			if err != nil || !slices.Equal(got, paths) {
+				t.Errorf("node %s lists %v among members of 0.7: %v", p.id, got, err)
+			}
+		}
+	})
+}
+
+// A stream that changes behind a listing's cursor is found by the next listing. A log in memory has no stamps.
+func TestAListingReachesTheStampOfItsFirstPage(t *testing.T) {
+	onEachEngineWith(t, func(o *Options) { o.Groups, o.CacheStreams = 1, 1000 }, func(t *testing.T, n *Node) {
+		var created sync.WaitGroup
+		for i := range replica.MaxListed + 1 {
+			created.Go(func() { mustCreate(t, n, creation(numbered(i), octets)) })
+		}
+		created.Wait()
+		_, cursor, err := n.Streams().List(t.Context(), "v1/", subscription.Cursor{})
+		mustAppend(t, n, addition(numbered(0), octets, []byte("x")))
+		for err == nil && len(cursor.Groups) > 0 {
+			_, cursor, err = n.Streams().List(t.Context(), "v1/", cursor)
+		}
+		if durable := n.options.Engine.Durable(); err != nil || durable != (len(cursor.Reached) > 0) {
+			t.Fatalf("reached %v: %v", cursor.Reached, err)
+		}
+		got, _, err := listPaths(t.Context(), n, "v1/", cursor.Reached)
+		if err != nil || !slices.Contains(got, "0") || len(cursor.Reached) > 0 && len(got) > 1 {
+			t.Errorf("the next listing has %v: %v", got, err)
+		}
+	})
 }

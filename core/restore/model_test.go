@@ -22,6 +22,7 @@ import (
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
+	"ursula/core/subscription"
 	"ursula/integration/scenario"
 )
 
@@ -347,15 +348,18 @@ func (l *life) restore() {
 // list returns the names of all streams, and fails if one occurs twice.
 func (l *life) list() map[stream.Name]bool {
 	listed := make(map[stream.Name]bool)
-	err := l.node.Streams().Each(l.t.Context(), "v1/", func(i stream.Info) bool {
-		if listed[i.Name] {
-			l.t.Errorf("%s is there twice", i.Name)
+	var cursor subscription.Cursor
+	for more := true; more; more = len(cursor.Groups) > 0 {
+		found, next, err := l.node.Streams().List(l.t.Context(), "v1/", cursor)
+		if cursor = next; err != nil {
+			l.t.Error(err)
 		}
-		listed[i.Name] = true
-		return true
-	})
-	if err != nil {
-		l.t.Error(err)
+		for _, i := range found {
+			if listed[i.Name] {
+				l.t.Errorf("%s is there twice", i.Name)
+			}
+			listed[i.Name] = true
+		}
 	}
 	return listed
 }

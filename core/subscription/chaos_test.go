@@ -5,13 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"ursula/core/stream"
 	"ursula/core/subscription"
 )
 
@@ -168,11 +166,11 @@ func (c *chaos) wantAllAcknowledged(id string) {
 	for _, link := range d.Streams {
 		acked[link.Path] = link.Acked.Position
 	}
-	c.check(c.streams.Each(context.Background(), "v1/events/", func(info stream.Info) bool {
-		path := info.Name.Path()
-		if strings.HasPrefix(path, "events/") && acked[path] != info.Tail {
+	infos, _, err := c.streams.List(context.Background(), "v1/events/", subscription.Cursor{}) // they fit in one step
+	c.check(err)
+	for _, info := range infos {
+		if path := info.Name.Path(); acked[path] != info.Tail {
 			c.t.Errorf("%s acknowledged %d of %d bytes of %s: %+v", id, acked[path], info.Tail, path, d.Subscription)
 		}
-		return true
-	}))
+	}
 }

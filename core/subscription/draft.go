@@ -202,6 +202,9 @@ func (d *draft) allBlocks(ctx context.Context) (wake.Blocks, error) {
 	}
 	var decodeErr error
 	err := d.store.metadata.List(ctx, Home(d.Head.ID), prefix, func(key string, value []byte, _ uint64) bool {
+		if key == state.BookmarkKey(d.Head.ID) {
+			return true
+		}
 		number, err := strconv.ParseUint(strings.TrimPrefix(key, prefix), 16, 64)
 		if err != nil {
 			decodeErr = fmt.Errorf("%w: key %q", wake.ErrRecord, key)
@@ -211,6 +214,19 @@ func (d *draft) allBlocks(ctx context.Context) (wake.Blocks, error) {
 		return decodeErr == nil
 	})
 	return blocks, wrap("list marks", errors.Join(err, decodeErr))
+}
+
+// bookmark returns the stored bookmark. It is zero if there is none that can be read, and all streams are then listed.
+func (d *draft) bookmark(ctx context.Context) (wake.Bookmark, error) {
+	record, _, err := d.store.metadata.Get(ctx, Home(d.Head.ID), state.BookmarkKey(d.Head.ID))
+	b, _ := wake.DecodeBookmark(record)
+	return b, wrap("read bookmark", err)
+}
+
+// list calls Streams.List for the pattern.
+func (d *draft) list(ctx context.Context, from Cursor) ([]stream.Info, Cursor, error) {
+	infos, next, err := d.store.streams.List(ctx, inBucket(d.Head, wake.Prefix(d.Head.Config.Pattern)), from)
+	return infos, next, wrap("list streams", err)
 }
 
 // torn reports whether links may have been read after another change. A commit notices that by itself, but a refusal

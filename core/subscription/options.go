@@ -74,7 +74,14 @@ const patrol = time.Minute
 // versionPoll is the interval at which the scheduler checks the feature version, until that is state.MarksVersion.
 const versionPoll = time.Second
 
-// orphanPoll is the interval at which the scheduler looks for subscriptions whose bucket is deleted.
+// A subscription renews its bookmark after so many reports of changed streams, but not more often than each bookmarkPause.
+// That bounds what the next driver has to list.
+const (
+	bookmarkReports = 1024
+	bookmarkPause   = 30 * time.Second
+)
+
+// orphanPoll is the interval at which the scheduler looks for subscriptions whose bucket is deleted, or whose bookmark is old.
 const orphanPoll = 5 * time.Second
 
 // now returns the time of records: Unix milliseconds.
@@ -157,12 +164,9 @@ type Streams interface {
 	// Tails returns the state of each stream, linearizably; the zero Info when clients cannot read it.
 	Tails(ctx context.Context, names []stream.Name) ([]stream.Info, error)
 
-	// Each visits the live streams whose names, bucket included, begin with prefix, in any order, until visit returns false. A stream that lives
-	// throughout the call is visited.
-	Each(ctx context.Context, prefix string, visit func(stream.Info) bool) error
-
-	// List is Each in steps of bounded size. The first call has an empty cursor, and so has the result of the last one.
-	// The cursor is not changed, so a step can be repeated.
+	// List takes a step of bounded size through the live streams whose names, bucket included, begin with prefix, in any
+	// order. It finds each stream that lives throughout the listing, unless that has not changed after from.After. The
+	// first cursor has no groups, and neither has the result of the last step. from is not changed, so a step can be repeated.
 	List(ctx context.Context, prefix string, from Cursor) (found []stream.Info, next Cursor, err error)
 
 	// Check returns an error that wraps stream.ErrOffset when an offset lies inside a JSON message: no reader could go on there.

@@ -108,6 +108,7 @@ func (r reconciler) stage(ctx context.Context, d *draft, j *job, o *outcome) (er
 		d.Unmark(j.deleted)
 		o.backlog.Blocks = d.Head.Blocks
 	}
+	o.backlog = d.StoreBookmark(o.backlog)
 	if idle {
 		views, err := readViews(ctx, d, in)
 		if err == nil {

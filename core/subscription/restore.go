@@ -9,6 +9,9 @@ import (
 	"ursula/core/subscription/wake"
 )
 
+// LostInRestore reports whether a restore must delete a metadata entry. A bookmark has log indexes of the old cluster.
+func LostInRestore(key string) bool { return state.IsBookmarkKey(key) }
+
 // Restore returns a metadata entry as it must be after its store was restored, or nil if it stays as it is. A cursor in lost data goes back to where
 // the loss begins. The streams have been renewed.
 func Restore(key string, value []byte, find func(stream.Name) (stream.Info, error)) ([]byte, error) {

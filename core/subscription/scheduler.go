@@ -55,6 +55,9 @@ type entry struct {
 	waiting   int64 // memory of these three and of the shortlist, as scheduler.waiting counts it
 	freeLinks int   // at the last reconciliation
 
+	reported int       // changes of its streams since it was last made to list them
+	listedAt time.Time // when that was
+
 	shortlist     *shortlist // nil unless the holder of the lease asks for work; dropped whenever it may be incomplete
 	stalePatterns bool       // the shortlist needs the patterns to be read before the end of the lease
 	leased        bool       // at the last reconciliation
@@ -134,6 +137,7 @@ func (s *scheduler) run() {
 			}
 		case <-orphans.C:
 			s.findOrphans()
+			s.renewBookmarks()
 		case <-s.inbox.ctx.Done():
 			for _, e := range s.entries {
 				s.setPatterns(e, nil)
@@ -152,6 +156,20 @@ func (s *scheduler) run() {
 func (s *scheduler) resumeFull() {
 	for _, e := range s.entries {
 		if e.busy || !e.backlog.Empty() {
+			s.enqueue(e)
+		}
+	}
+}
+
+// renewBookmarks begins a listing of the subscriptions whose streams have changed much since the last one.
+func (s *scheduler) renewBookmarks() {
+	if s.metadata.FeatureVersion() < state.BookmarkVersion {
+		return
+	}
+	for _, e := range s.entries {
+		if e.reported >= bookmarkReports && time.Since(e.listedAt) >= bookmarkPause && !e.backlog.NoBookmark && !e.stalled {
+			e.reported, e.listedAt = 0, time.Now()
+			e.dirty.Widen(state.Selected)
 			s.enqueue(e)
 		}
 	}
@@ -196,6 +214,7 @@ func (s *scheduler) collect() {
 			}
 		}
 		s.index.find(string(name), func(e *entry) {
+			e.reported++
 			e.dirty.Add(name.Path())
 			s.shortlist(e, name.Path())
 			s.limitWaiting(e)

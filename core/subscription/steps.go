@@ -2,10 +2,10 @@ package subscription
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
+	"ursula/core/base/backoff"
 	"ursula/core/stream"
 	"ursula/core/subscription/state"
 	"ursula/core/subscription/wake"
@@ -59,42 +59,65 @@ func endWake(ctx context.Context, d *draft) error {
 	return err
 }
 
-// backfill runs state.Backfill. If the subscription starts at the beginning, existing streams are left to be found like newer ones.
+// lists reports whether the creation of a subscription lists its pattern. If the subscription starts at the beginning,
+// existing streams are left to be found like newer ones.
+func lists(config wake.Config) bool { return config.Pattern != "" && !config.FromBeginning }
+
+// backfillRetries is how often in a row a backfill repeats a step that has failed, rather than lose the earlier ones.
+const backfillRetries = 10
+
+// backfill runs state.Backfill.
 func backfill(ctx context.Context, d *draft) error {
-	if d.Head.Config.Pattern == "" || d.Head.Config.FromBeginning {
+	if !lists(d.Head.Config) {
 		return nil
 	}
 	if err := d.allowance.expect(ctx, listingWork); err != nil {
 		return err
 	}
 	var b state.Backfill
-	var failure error
-	err := d.store.streams.Each(ctx, inBucket(d.Head, wake.Prefix(d.Head.Config.Pattern)), func(info stream.Info) bool {
-		before := d.Head.Links
-		failure = b.Visit(&d.Machine, info)
-		if d.Head.Links > before {
-			failure = d.allowance.use(ctx, workFor(info.Name.Path()))
+	var cursor Cursor
+	for failures := 0; ; {
+		infos, next, err := d.list(ctx, cursor)
+		if err != nil {
+			if failures++; len(cursor.Groups) == 0 || failures > backfillRetries || backoff.Sleep(ctx, retryDelay) != nil {
+				return err
+			}
+			continue
 		}
-		return failure == nil
-	})
-	if err = errors.Join(err, failure); err != nil {
-		return wrap("list streams", err)
+		for _, info := range infos {
+			before := d.Head.Links
+			if err = b.Visit(&d.Machine, info); err == nil && d.Head.Links > before {
+				err = d.allowance.use(ctx, workFor(info.Name.Path()))
+			}
+			if err != nil {
+				return wrap("list streams", err)
+			}
+		}
+		if err := ctx.Err(); err != nil { // a local replica answers without looking at it
+			return wrap("list streams", err)
+		}
+		if cursor, failures = next, 0; len(cursor.Groups) == 0 {
+			return b.Finish(&d.Machine, cursor.Reached)
+		}
 	}
-	return b.Finish(&d.Machine)
 }
 
 // listStep is the number of streams after which a listing lets other reconciliations run.
 const listStep = 4096
 
-// listStreams takes one step of a listing, and adds the streams that need a link to the backlog. After the last step it returns
-// the marks of deleted streams: their streams existed before the listing, which has every stream that lives throughout.
+// minListed is what a call of Streams.List counts toward listStep at least, since it may pass over many unchanged streams.
+const minListed = 64
+
+// listStreams takes one step of a listing, and adds the streams that need a link to the backlog. See state.Backlog.EndStep.
 func listStreams(ctx context.Context, d *draft, b state.Backlog) (next state.Backlog, deleted wake.Blocks, err error) {
-	if b.Listing == nil {
-		marks, err := d.allBlocks(ctx)
+	if b.Begins() {
+		since, err := d.bookmark(ctx)
+		if err == nil {
+			b, err = b.BeginListing(&d.Machine, since, func() (wake.Blocks, error) { return d.allBlocks(ctx) })
+		}
 		if err != nil {
 			return b, nil, err
 		}
-		b = b.BeginListing(marks)
 	}
 	if err := d.allowance.expect(ctx, listingWork); err != nil {
 		return b, nil, err
@@ -104,23 +127,23 @@ func listStreams(ctx context.Context, d *draft, b state.Backlog) (next state.Bac
 	}
 	l := *b.Listing
 	b.Listing, b.Paths = &l, slices.Clip(b.Paths)
-	for listed := 0; listed < listStep && len(b.Paths) < state.LinkBatch; {
+	for listed, more := 0, true; more; more = listed < listStep && len(b.Paths) < state.LinkBatch && len(l.Cursor.Groups) > 0 {
 		var infos []stream.Info
-		if infos, l.Cursor, err = d.store.streams.List(ctx, inBucket(d.Head, wake.Prefix(d.Head.Config.Pattern)), l.Cursor); err != nil {
-			return b, nil, wrap("list streams", err)
+		if infos, l.Cursor, err = d.list(ctx, l.Cursor); err == nil && l.NeedsMarks() {
+			err = d.readMarks(ctx, infos...)
+		}
+		if err != nil {
+			return b, nil, err
 		}
 		for _, info := range infos {
 			if l.Visit(&d.Machine, info) {
 				b.Paths = append(b.Paths, info.Name.Path())
 			}
 		}
-		listed += len(infos)
-		if len(l.Cursor) == 0 {
-			b.Listing = nil
-			return b, l.Unseen, nil
-		}
+		listed += max(len(infos), minListed)
 	}
-	return b, nil, nil
+	next, deleted = b.EndStep()
+	return next, deleted, nil
 }
 
 // discover links the streams of the backlog and then the dirty ones, as far as there is room. It returns the others.
@@ -161,7 +184,7 @@ func linkNew(ctx context.Context, d *draft, paths []string) (refused []string, e
 func catchUp(ctx context.Context, d *draft) (err error) {
 	b, in := d.store.inbox.unchecked(d.Head.ID)
 	b = b.Adopt(d.Head, in)
-	if b.WantsListing() && b.Listing == nil {
+	if b.WantsListing() && b.Begins() {
 		if b, _, err = listStreams(ctx, d, b); err != nil {
 			return err
 		}

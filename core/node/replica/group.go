@@ -235,7 +235,7 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	case q.Leftovers != "" || q.ForksOf != "":
 		return g.search(ctx, q)
 	case q.Bucket == "":
-		return g.Streams(ctx, q.Prefix, q.First, q.Limit)
+		return g.stamped(ctx, q)
 	}
 	g.View(func(m *stream.Machine) {
 		if q.Metadata {
@@ -247,6 +247,36 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 		err = Unavailable(m.Err())
 	})
 	return listed, err
+}
+
+// stamped answers a query for the streams with a prefix. A log in memory may begin again, so it has no valid stamps.
+func (g *Group) stamped(ctx context.Context, q forward.List) (listed forward.Listed, err error) {
+	var stamp uint64
+	if g.Log != nil {
+		g.View(func(m *stream.Machine) { stamp = m.Stamp() })
+	}
+	if q.After == 0 || stamp == 0 {
+		listed, err = g.Streams(ctx, q.Prefix, q.First, q.Limit)
+	} else {
+		listed, err = g.changed(q)
+	}
+	listed.Stamp = stamp
+	return listed, err
+}
+
+// changed takes one step of a listing of changed streams. It gives up as awaitDisk does.
+func (g *Group) changed(q forward.List) (forward.Listed, error) {
+	var listed forward.Listed // not a named result: an abandoned read may still write it
+	if _, err := g.awaitDisk(func() (err error) {
+		g.View(func(m *stream.Machine) {
+			listed.Streams, listed.Next = m.ListChanged(q.Prefix, q.First, q.After, MaxListed)
+			listed.Children, err = Children(m), m.Err()
+		})
+		return err
+	}); err != nil {
+		return forward.Listed{}, err
+	}
+	return listed, nil
 }
 
 // entries returns the metadata entries that have one of the keys, or without keys those that have the prefix.

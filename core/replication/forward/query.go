@@ -76,6 +76,8 @@ type List struct {
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 
+	// After leaves out streams that have not changed after this Listed.Stamp (stream.Machine.ListChanged). Releases up to 0.7 ignore it.
+	After uint64 `json:"changed_after,omitempty"`
 	// Names asks for Listed.Heads in place of a listing. Releases up to 0.7 ignore it, and answer without Heads.
 	Names []stream.Name `json:"names,omitempty"`
 	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it, and return all.
@@ -90,6 +92,12 @@ type Listed struct {
 
 	Usage *stream.BucketUsage `json:"usage,omitempty"`
 	Heads []Head              `json:"heads,omitempty"` // one for each of List.Names
+
+	// Stamp is the group's stream.Machine.Stamp before its streams were listed. It is 0 if the log is not durable, and
+	// from releases up to 0.7.
+	Stamp uint64 `json:"stamp,omitempty"`
+	// Next is the name at which a listing with List.After goes on. It may be set although there are few streams.
+	Next stream.Name `json:"next,omitempty"`
 }
 
 // Head is the state of a stream that was asked for by name.

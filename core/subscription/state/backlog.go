@@ -1,10 +1,8 @@
 package state
 
 import (
-	"maps"
 	"slices"
 
-	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
 
@@ -80,7 +78,11 @@ type Backlog struct {
 	paused  bool     // there is no memory for paths, so no listing runs until they are linked
 	Listing *Listing // under way; it finds further paths
 	relist  bool     // another listing must begin, because paths or reports were dropped
-	Blocks  int      // that the subscription had after the last listing
+	Blocks  int      // that the subscription had after the last listing of all streams
+
+	suspended  *Listing  // a pruning one, which goes on after Listing
+	unstored   *unstored // valid only together with Paths
+	NoBookmark bool      // there can be none, because there is no pattern or the groups tell no stamps
 }
 
 // identity distinguishes a subscription from an earlier one with the same id. It has all that decides which streams need a link.
@@ -114,20 +116,22 @@ func (b Backlog) WantsListing() bool {
 // Shed returns the backlog with only its oldest path, which shows when there is room again.
 func (b Backlog) Shed() Backlog {
 	b.Paths, b.Bytes = []string{b.Paths[0]}, PathMemory(b.Paths[0])
-	b.Listing, b.relist, b.paused = nil, true, true
+	b.Listing, b.suspended, b.unstored, b.relist, b.paused = nil, nil, nil, true, true
 	return b
 }
 
-// Adopt returns the backlog of a subscription as it was just read. A listing also removes the marks of deleted streams. One
-// begins when the blocks have doubled, so its cost is constant for each stream.
+// Adopt returns the backlog of a subscription as it was just read.
 func (b Backlog) Adopt(head wake.Subscription, in Dirty) Backlog {
 	if of := identityOf(head); b.of != of {
-		b = Backlog{of: of, relist: true}
+		b = Backlog{of: of, relist: true, NoBookmark: head.Config.Pattern == ""}
 	}
-	grown := b.Listing == nil && head.Blocks >= 2*b.Blocks+minPrunedBlocks
-	b.relist = (b.relist || grown || in.Scope == Selected) && head.Config.Pattern != ""
+	b.relist = (b.relist || b.Listing == nil && b.grown(head) || in.Scope == Selected) && head.Config.Pattern != ""
 	return b
 }
+
+// grown reports whether all streams must be listed, to remove the marks of deleted ones. That is so when the blocks have
+// doubled, so its cost is constant for each stream.
+func (b Backlog) grown(head wake.Subscription) bool { return head.Blocks >= 2*b.Blocks+minPrunedBlocks }
 
 // Requeue returns the backlog after LinkNew. waiting are its paths that still lack a link, and refused those of in. Beyond limit,
 // paths are left to a listing.
@@ -156,43 +160,6 @@ func (b Backlog) Requeue(waiting, refused []string, in Dirty, limit int) Backlog
 		b.Bytes += PathMemory(path)
 	}
 	return b
-}
-
-// Listing is a pass over the streams of a pattern. It runs in steps between the commits of the subscription, because one
-// compare-and-set that spanned it would never succeed.
-type Listing struct {
-	Cursor Cursor
-	marks  wake.Blocks // when it began
-	Unseen wake.Blocks // the marks whose streams it has not found so far; all steps share the map
-}
-
-// Cursor is where a listing of streams goes on, in each group that it has not listed to the end.
-type Cursor []GroupCursor
-
-// GroupCursor is the first name that is not listed yet in a group.
-type GroupCursor struct {
-	Group uint32
-	First stream.Name
-}
-
-// BeginListing returns the backlog with a new listing, given all stored marks.
-func (b Backlog) BeginListing(marks wake.Blocks) Backlog {
-	b.Listing, b.relist, b.paused = &Listing{marks: marks, Unseen: maps.Clone(marks)}, false, false
-	return b
-}
-
-// Visit records that a listing has found a stream, and reports whether that may need a link. It needs all links.
-func (l *Listing) Visit(m *Machine, info stream.Info) bool {
-	path := info.Name.Path()
-	if !m.Head.Config.Selects(path) {
-		return false
-	}
-	for mark := range wake.Marks(info) {
-		l.Unseen.Remove(mark)
-	}
-	stored := m.Links.find(path)
-	_, needed := m.newLink(l.marks, path, info)
-	return needed && (stored == nil || stored.Stream != info.ID)
 }
 
 // NoteOverflow stages whether streams wait for a link, and reports whether they have just begun to. The flag stays until a listing

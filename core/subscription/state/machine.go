@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"ursula/core/base/feature"
 	"ursula/core/stream"
@@ -34,8 +35,9 @@ type Machine struct {
 	Changed   bool   // there is something to commit
 	Skipped   uint64 // bytes that the staged links skip
 
-	node   Node
-	missed bool // a rule needed a tail that was not loaded
+	node     Node
+	bookmark []byte // staged; nil for none
+	missed   bool   // a rule needed a tail that was not loaded
 }
 
 // Node is what the rules depend on besides the subscription and its streams. Its methods do not wait.
@@ -92,6 +94,9 @@ func (m *Machine) Batch() (stream.MetadataBatch, error) {
 		batch.Sets = append(batch.Sets, set)
 	}
 	batch.Sets = append(batch.Sets, m.Marks.sets(m.Head.ID)...)
+	if m.bookmark != nil {
+		batch.Sets = append(batch.Sets, stream.MetadataSet{Key: BookmarkKey(m.Head.ID), Value: m.bookmark})
+	}
 	return batch, nil
 }
 
@@ -124,8 +129,20 @@ func HeadKey(id string) string { return HeadPrefix + id }
 // LinkKey returns the key of a link, or for an empty path the prefix of the subscription's links.
 func LinkKey(id, path string) string { return LinkPrefix + id + "/" + path }
 
-// BlocksKey returns the prefix of a subscription's blocks of marks.
-func BlocksKey(id string) string { return "finished/" + id + "/" }
+// finishedPrefix begins the keys of blocks of marks, and of bookmarks.
+const finishedPrefix = "finished/"
+
+// BlocksKey returns the prefix of a subscription's blocks of marks, and of its bookmark.
+func BlocksKey(id string) string { return finishedPrefix + id + "/" }
+
+// BookmarkKey returns the key of a subscription's bookmark.
+func BookmarkKey(id string) string { return BlocksKey(id) + "bookmark" }
+
+// IsBookmarkKey reports whether a key is that of some subscription's bookmark.
+func IsBookmarkKey(key string) bool {
+	id, _, _ := strings.Cut(strings.TrimPrefix(key, finishedPrefix), "/")
+	return key == BookmarkKey(id)
+}
 
 // BlockKey returns the key of a block of marks.
 func BlockKey(id string, number uint64) string { return BlocksKey(id) + strconv.FormatUint(number, 16) }

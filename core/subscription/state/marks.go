@@ -118,10 +118,12 @@ const maxBackfillBlocks = 100_000
 // earlier bytes do not matter. So closed ones are finished, and most of these get marks.
 type Backfill struct {
 	closed []stream.Info // get links if the open streams leave space
+	listed int
 }
 
 // Visit takes one existing stream.
 func (b *Backfill) Visit(m *Machine, info stream.Info) error {
+	b.listed++
 	switch path := info.Name.Path(); {
 	case m.Links.Staged[path] != nil || !m.Head.Config.Selects(path):
 	case !info.Closed || m.node.FeatureVersion < MarksVersion:
@@ -136,16 +138,21 @@ func (b *Backfill) Visit(m *Machine, info stream.Info) error {
 	return nil
 }
 
-// Finish follows the last Visit.
-func (b *Backfill) Finish(m *Machine) error {
+// Finish follows the last Visit. reached are the stamps of the listing.
+func (b *Backfill) Finish(m *Machine, reached wake.Stamps) error {
 	for _, info := range b.closed {
 		path := info.Name.Path()
 		if m.Links.Staged[path] == nil && m.add(wake.LinkAtTail(path, false, info)) != nil { // a split may list a stream twice
 			m.mark(info)
 		}
 	}
-	if m.Head.Blocks == 0 {
-		return nil
+	if m.Head.Blocks > 0 {
+		if err := m.node.Memory.Reserve(int64(m.Head.Blocks)*stream.MetadataMemory(BlockKey(m.Head.ID, 0), wake.Block{}.Encode()), 0); err != nil {
+			return err
+		}
 	}
-	return m.node.Memory.Reserve(int64(m.Head.Blocks)*stream.MetadataMemory(BlockKey(m.Head.ID, 0), wake.Block{}.Encode()), 0)
+	if b.listed >= minBookmarked && len(reached) > 0 && m.node.FeatureVersion >= BookmarkVersion {
+		m.setBookmark(wake.Bookmark{Stamps: reached, Blocks: m.Head.Blocks})
+	}
+	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"ursula/core/feed"
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/wake"
 )
 
 // Streams are streams of the built-in bucket in memory. An append of n bytes moves the tail by n. They may be used concurrently.
@@ -23,6 +24,8 @@ type Streams struct {
 	mu        sync.Mutex
 	lastID    uint64
 	shown     int
+	stamp     uint64 // of the last change
+	changed   map[stream.Name]uint64
 	live      map[stream.Name]stream.Info
 	messages  map[stream.Name][]string
 	listeners []func([]stream.Event)
@@ -30,7 +33,7 @@ type Streams struct {
 
 // NewStreams returns an empty Streams.
 func NewStreams() *Streams {
-	return &Streams{live: make(map[stream.Name]stream.Info), messages: make(map[stream.Name][]string)}
+	return &Streams{live: make(map[stream.Name]stream.Info), messages: make(map[stream.Name][]string), changed: make(map[stream.Name]uint64)}
 }
 
 // Listen reports every later change to listener.
@@ -53,7 +56,7 @@ func (s *Streams) Create(path string) {
 	s.mu.Lock()
 	s.lastID += stream.MaxGroups
 	info := stream.Info{Name: name, ID: s.lastID, ContentType: "application/json", JSON: true}
-	s.live[name] = info
+	s.set(name, info)
 	s.mu.Unlock()
 	s.report(stream.Event{Name: name, ID: info.ID})
 }
@@ -71,11 +74,17 @@ func (s *Streams) write(name stream.Name, message string) (end stream.Offset) {
 	event := stream.Event{Name: name, ID: info.CurrentIncarnation(), From: info.Tail}
 	info.Tail += uint64(len(message))
 	event.To = info.Tail
-	s.live[name] = info
+	s.set(name, info)
 	s.messages[name] = append(s.messages[name], message)
 	s.mu.Unlock()
 	s.report(event)
 	return info.At(info.Tail)
+}
+
+// set stores the state of a stream. The caller holds s.mu.
+func (s *Streams) set(name stream.Name, info stream.Info) {
+	s.stamp++
+	s.live[name], s.changed[name] = info, s.stamp
 }
 
 // Skip uses up incarnations, as so many other streams would.
@@ -94,7 +103,7 @@ func (s *Streams) Change(path string, edit func(*stream.Info)) {
 	s.mu.Lock()
 	info := s.live[name]
 	edit(&info)
-	s.live[name] = info
+	s.set(name, info)
 	s.mu.Unlock()
 	s.report(stream.Event{Name: name, ID: info.CurrentIncarnation(), From: info.Tail, To: info.Tail, Closed: info.Closed})
 }
@@ -125,7 +134,7 @@ func (s *Streams) Offset(path string, position uint64) string {
 	return info.At(position).String()
 }
 
-// Shown returns how many streams were shown by Tails, Each and List.
+// Shown returns how many streams were shown by Tails and List.
 func (s *Streams) Shown() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -149,47 +158,30 @@ func (s *Streams) Tails(_ context.Context, names []stream.Name) ([]stream.Info, 
 	return infos, nil
 }
 
-// Each implements subscription.Streams.
-func (s *Streams) Each(_ context.Context, prefix string, visit func(stream.Info) bool) error {
-	if err := s.fail("each", ""); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	infos := make([]stream.Info, 0, len(s.live))
-	for _, info := range s.live {
-		if strings.HasPrefix(string(info.Name), prefix) {
-			infos = append(infos, info)
-		}
-	}
-	s.shown += len(infos)
-	s.mu.Unlock()
-	for _, info := range infos {
-		if !visit(info) {
-			break
-		}
-	}
-	return nil
-}
-
 // listPage is the number of streams in one step of List.
 const listPage = 512
 
-// List implements subscription.Streams.
+// List implements subscription.Streams. All streams are in group 0.
 func (s *Streams) List(_ context.Context, prefix string, from subscription.Cursor) (found []stream.Info, next subscription.Cursor, err error) {
 	if err := s.fail("each", ""); err != nil {
-		return nil, nil, err
+		return nil, next, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	next = subscription.Cursor{After: from.After, Reached: from.Reached}
+	if len(from.Groups) == 0 {
+		from.Groups, next.Reached = []subscription.GroupCursor{{After: from.After[0]}}, wake.Stamps{0: s.stamp}
+	}
+	at := from.Groups[0]
 	var names []stream.Name
 	for name := range s.live {
-		if strings.HasPrefix(string(name), prefix) && (len(from) == 0 || name >= from[0].First) {
+		if strings.HasPrefix(string(name), prefix) && name >= at.First && s.changed[name] > at.After {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
 	if len(names) > listPage {
-		names, next = names[:listPage], subscription.Cursor{{First: names[listPage]}}
+		names, next.Groups = names[:listPage], []subscription.GroupCursor{{First: names[listPage], After: at.After}}
 	}
 	for _, name := range names {
 		found = append(found, s.live[name])
