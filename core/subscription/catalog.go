@@ -16,10 +16,14 @@ import (
 )
 
 // catalog serves the requests that create, describe, change and delete subscriptions.
-type catalog struct{ *store }
+type catalog struct {
+	*store
+	creations *creations
+}
 
 // Create makes a subscription, or confirms one that has the same configuration (created is then false). Streams that exist are linked at their tails,
 // unless the configuration says otherwise. The base is the absolute URL of the control root, for callbacks; confirming with another one replaces it.
+// A creation that lists its pattern goes on for a while after ctx has ended, and a call that repeats it waits for its result.
 // scope is the client's Scope. Errors wrap wake.ErrInvalid, webhook.ErrRejected, stream.ErrNoBucket, ErrExists or ErrLimit.
 func (c catalog) Create(ctx context.Context, id, base string, config wake.Config, scope ...string) (d Description, created bool, err error) {
 	config, err = c.admit(id, config)
@@ -61,15 +65,19 @@ func (c catalog) admit(id string, config wake.Config) (wake.Config, error) {
 }
 
 func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, explicit []string, scope Scope) (created bool, err error) {
-	// Reconcile the subscription whatever the outcome: streams may be created before the commit, and an unknown outcome may have been a success.
-	defer c.inbox.changed(head.ID)
 	head.Tenant = scope.tenant()
 	a := &allowance{memory: c.memory}
 	defer a.release()
 	d, err := c.load(ctx, head.ID, a)
+	if errors.Is(err, ErrNotFound) {
+		create := func(ctx context.Context) error { return c.create(ctx, head, explicit, scope) }
+		if lists(head.Config) {
+			return true, c.creations.run(ctx, head, create)
+		}
+		return true, create(ctx)
+	}
+	defer c.inbox.changed(head.ID) // an earlier attempt with an unknown outcome may have created it
 	switch {
-	case errors.Is(err, ErrNotFound):
-		return true, c.create(ctx, c.newDraft(head, 0, a), explicit, scope)
 	case err != nil:
 		return false, err
 	case d.Head.Hash != head.Hash:
@@ -81,7 +89,12 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 	return false, c.commit(ctx, d)
 }
 
-func (c catalog) create(ctx context.Context, d *draft, explicit []string, scope Scope) error {
+func (c catalog) create(ctx context.Context, head wake.Subscription, explicit []string, scope Scope) error {
+	// Reconcile the subscription whatever the outcome: streams may be created before the commit, and an unknown outcome may have been a success.
+	defer c.inbox.changed(head.ID)
+	a := &allowance{memory: c.memory}
+	defer a.release()
+	d := c.newDraft(head, 0, a)
 	if err := c.checkRoom(ctx, d.Head.Bucket(), scope); err != nil {
 		return err
 	}
@@ -290,6 +303,9 @@ func (c catalog) RemoveStream(ctx context.Context, id, path string) error {
 // Delete removes a subscription and all its entries in one commit, even if they are unreadable. A missing subscription is no error. All tokens of the
 // subscription become invalid, even if its id is used again, because wake ids are unique.
 func (c catalog) Delete(ctx context.Context, id string) error {
+	if err := c.creations.discard(ctx, id); err != nil {
+		return err
+	}
 	a := &allowance{memory: c.memory}
 	defer a.release()
 	retry := contender{inbox: c.inbox, id: id}

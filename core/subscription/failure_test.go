@@ -152,7 +152,7 @@ func TestASubscriptionWhoseCreationIsAppliedLateIsDriven(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.streams.Create("wake/pool")
 		w.metadata.DelayCommit()
-		_, _, err := w.Create(t.Context(), "s", base, wake.Config{Type: wake.PullWake, Pattern: "jobs/*", WakeStream: "wake/pool"})
+		_, _, err := w.Create(w.t.Context(), "s", base, wake.Config{Type: wake.PullWake, Pattern: "jobs/*", WakeStream: "wake/pool"})
 		w.wantErr(err, context.DeadlineExceeded)
 		synctest.Wait()
 		w.check(w.metadata.Settle(t.Context(), ""))

@@ -56,7 +56,7 @@ func Open(metadata Metadata, streams Streams, options Options) (*Manager, error)
 		buckets: &buckets{metadata, keys.NewRing(metadata), &options},
 		inbox:   &inbox{ctx: ctx, calls: make(chan func(*scheduler))},
 	}
-	m := &Manager{catalog: catalog{st}, leases: leases{st}, store: st, cancel: cancel}
+	m := &Manager{catalog: catalog{st, &creations{ctx: ctx, byID: make(map[string]*creation)}}, leases: leases{st}, store: st, cancel: cancel}
 	m.tasks.Go(newScheduler(st, &m.tasks).run)
 	m.tasks.Go(m.patrol)
 	return m, nil
@@ -65,6 +65,7 @@ func Open(metadata Metadata, streams Streams, options Options) (*Manager, error)
 // Close stops all background work, deliveries included, and waits for it. The next Manager resumes the work.
 func (m *Manager) Close() {
 	m.cancel()
+	m.creations.wait()
 	m.tasks.Wait()
 }
 

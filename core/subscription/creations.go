@@ -1,0 +1,155 @@
+package subscription
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"ursula/core/stream"
+	"ursula/core/subscription/wake"
+)
+
+// creations runs the creations that list a pattern. That may take longer than a client waits, so they outlast their
+// requests, and a retry waits for the one under way. Methods may be called concurrently.
+type creations struct {
+	ctx   context.Context // ends when the manager closes
+	tasks sync.WaitGroup
+
+	mu   sync.Mutex
+	byID map[string]*creation
+}
+
+// creation is one that is under way, or whose refusal no client has got yet.
+type creation struct {
+	head   wake.Subscription
+	cancel context.CancelFunc
+	done   chan struct{}
+	err    error // final once done is closed
+
+	// The rest is guarded by creations.mu.
+	waiting  int         // requests
+	abandon  *time.Timer // runs while no request waits
+	reported bool        // a request has been told that it has created the subscription
+}
+
+const (
+	// retryWindow is how long a creation goes on, or its refusal is kept, while no request waits for it.
+	retryWindow = 2 * time.Minute
+	// maxCreations limits the creations that can outlast their requests. Further ones end with them.
+	maxCreations = 256
+)
+
+// run calls create for a subscription that does not exist, or waits for an earlier call with the same configuration. It
+// returns stream.ErrMetadataConflict if another request has created the subscription.
+func (c *creations) run(ctx context.Context, head wake.Subscription, create func(context.Context) error) error {
+	x := c.join(head, create)
+	if x == nil {
+		return create(ctx)
+	}
+	select {
+	case <-x.done:
+	case <-ctx.Done():
+		c.leave(x)
+		return wrap("create", ctx.Err())
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.forget(x)
+	switch {
+	case x.err != nil:
+		return x.err
+	case x.reported || x.head.Base != head.Base || x.head.Tenant != head.Tenant:
+		return stream.ErrMetadataConflict
+	}
+	x.reported = true
+	return nil
+}
+
+// join returns the creation for which a request waits, or nil if the request has to do the work itself.
+func (c *creations) join(head wake.Subscription, create func(context.Context) error) *creation {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	x := c.byID[head.ID]
+	switch {
+	case x == nil:
+	case x.head.Hash == head.Hash && x.head.BucketCreated == head.BucketCreated:
+		if x.waiting++; x.abandon != nil {
+			x.abandon.Stop()
+		}
+		return x
+	case x.waiting > 0:
+		return nil
+	default: // its client has changed its mind
+		c.forget(x)
+	}
+	if len(c.byID) >= maxCreations || c.ctx.Err() != nil {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(c.ctx)
+	x = &creation{head: head, cancel: cancel, done: make(chan struct{}), waiting: 1}
+	c.byID[head.ID] = x
+	c.tasks.Go(func() {
+		x.err = create(ctx)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !errors.Is(x.err, ErrLimit) { // a retry finds the subscription, or deserves another attempt
+			c.forget(x)
+		}
+		close(x.done)
+	})
+	return x
+}
+
+// leave records that a request has ended before its creation.
+func (c *creations) leave(x *creation) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x.waiting--; x.waiting == 0 && c.byID[x.head.ID] == x {
+		x.abandon = time.AfterFunc(retryWindow, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if x.waiting == 0 {
+				c.forget(x)
+			}
+		})
+	}
+}
+
+// forget ends a creation. The caller holds c.mu.
+func (c *creations) forget(x *creation) {
+	if x.cancel(); x.abandon != nil {
+		x.abandon.Stop()
+	}
+	if c.byID[x.head.ID] == x {
+		delete(c.byID, x.head.ID)
+	}
+}
+
+// discard ends the creation of an id unless a request waits for it, so that it does not undo a deletion.
+func (c *creations) discard(ctx context.Context, id string) error {
+	c.mu.Lock()
+	x := c.byID[id]
+	if x == nil || x.waiting > 0 {
+		c.mu.Unlock()
+		return nil
+	}
+	c.forget(x)
+	c.mu.Unlock()
+	select {
+	case <-x.done:
+		return nil
+	case <-ctx.Done():
+		return wrap("delete", ctx.Err())
+	}
+}
+
+// wait returns when all creations have ended. Call it after c.ctx has ended.
+func (c *creations) wait() {
+	c.mu.Lock()
+	for _, x := range c.byID {
+		c.forget(x)
+	}
+	c.mu.Unlock()
+	c.tasks.Wait()
+}

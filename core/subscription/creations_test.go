@@ -1,0 +1,98 @@
+package subscription_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ursula/core/subscription"
+	"ursula/core/subscription/wake"
+)
+
+// slowListing makes each step of a listing take a second, and counts the steps.
+func (j *jobs) slowListing() *atomic.Int64 {
+	steps := new(atomic.Int64)
+	j.streams.Fail(func(operation, _ string) error {
+		if operation != "each" {
+			return nil
+		}
+		if time.Sleep(time.Second); steps.Add(1) == 2 {
+			return errors.New("no leader")
+		}
+		return nil
+	})
+	return steps
+}
+
+// createBriefly asks for the subscription, and gives up before a step of slowListing has ended.
+func (j *jobs) createBriefly(pattern string) error {
+	ctx, cancel := context.WithTimeout(j.t.Context(), 300*time.Millisecond)
+	defer cancel()
+	_, _, err := j.Create(ctx, "s", base, wake.Config{Type: wake.PullWake, Pattern: pattern, WakeStream: "wake/pool", LeaseTTL: 10_000})
+	return err
+}
+
+// retryCreation repeats createBriefly after each timeout, with a pause.
+func (j *jobs) retryCreation() (err error) {
+	for range 20 {
+		if err = j.createBriefly("jobs/*"); !errors.Is(err, context.DeadlineExceeded) {
+			break
+		}
+		time.Sleep(1500 * time.Millisecond)
+	}
+	return err
+}
+
+func TestCreationSucceedsForAClientThatRetries(t *testing.T) {
+	withHistory(t, 2000, subscription.Limits{}, func(j *jobs) {
+		j.streams.Create("wake/pool")
+		steps := j.slowListing()
+		j.wantErr(j.createBriefly("jobs/*"), context.DeadlineExceeded)
+		time.Sleep(time.Second)
+		j.streams.Write("jobs/0", "x") // behind the cursor
+		j.check(j.retryCreation())
+		time.Sleep(5 * time.Second)
+		j.drain()
+		j.wantDoneOnce(1)
+		if steps.Load() > 8 { // four pages, the failure, and listings of the changes
+			j.t.Errorf("%d steps", steps.Load())
+		}
+	})
+}
+
+func TestAClientThatRetriesLearnsOfARefusal(t *testing.T) {
+	withHistory(t, 1100, subscription.Limits{Links: 1}, func(j *jobs) {
+		j.streams.Create("jobs/y")
+		j.streams.Create("jobs/z")
+		j.slowListing()
+		j.wantErr(j.createBriefly("jobs/*"), context.DeadlineExceeded)
+		time.Sleep(time.Minute)
+		j.wantErr(j.createBriefly("jobs/*"), subscription.ErrLimit)
+		j.streams.Delete("jobs/z")
+		j.check(j.retryCreation())
+	})
+}
+
+func TestAnAbandonedCreationEnds(t *testing.T) {
+	for name, abandon := range map[string]func(*jobs){
+		"deleted":  func(j *jobs) { j.check(j.Delete(j.t.Context(), "s")) },
+		"replaced": func(j *jobs) { j.wantErr(j.createBriefly("other/*"), context.DeadlineExceeded) },
+		"left":     func(*jobs) {},
+	} {
+		withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
+			step := time.Second
+			if name == "left" {
+				step = time.Minute
+			}
+			j.streams.Fail(func(string, string) error { time.Sleep(step + time.Millisecond); return nil })
+			j.wantErr(j.createBriefly("jobs/*"), context.DeadlineExceeded)
+			abandon(j)
+			time.Sleep(10 * time.Minute)
+			if d, err := j.Describe(j.t.Context(), "s"); d.Config.Pattern == "jobs/*" || (err == nil) != (name == "replaced") {
+				j.t.Errorf("%s: the pattern is %q: %v", name, d.Config.Pattern, err)
+			}
+		})
+	}
+}
