@@ -2,6 +2,7 @@ package cold_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"maps"
@@ -186,7 +187,7 @@ func TestGateNoticesThatAChildsCachedTableIsLost(t *testing.T) {
 	})
 }
 
-// gateReads returns how many bytes of tables the inspections of related groups read for each stream, over three checkpoints.
+// gateReads returns how many bytes the inspections of related groups read for each stream, after the first one.
 func gateReads(t *testing.T, groups int) (perStream float64) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -199,19 +200,25 @@ func gateReads(t *testing.T, groups int) (perStream float64) {
 			pass(2 * testInterval)
 		}
 		store, tables := &metered{Conditional: w.store}, deletion.NewTableCache(nil)
+		inspectors := make([]deletion.Inspector, groups)
 		for round := range 3 {
 			for i := range 10 * groups {
 				w.create(stream.Name(fmt.Sprint("v1/s", round, "-", i)), "bytes")
 			}
 			pass(testInterval)
 			for group := range uint32(groups) {
-				key := unusedKey(group)
-				if found := store.inspect(t, &deletion.Inspector{Tables: tables}, deletion.Request{Group: group, Candidates: []string{key}}); !w.clears(found, key) {
+				key, in := unusedKey(group), &inspectors[group]
+				in.Tables = tables
+				if found := store.inspect(t, in, deletion.Request{Group: group, Candidates: []string{key}}); !w.clears(found, key) {
 					t.Fatalf("group %d: %+v", group, found)
 				}
 			}
+			if round == 0 {
+				store.tables.Store(0)
+				store.documents.Store(0)
+			}
 		}
-		perStream = float64(store.tables.Load()) / float64(len(w.written))
+		perStream = float64(store.tables.Load()+store.documents.Load()) / float64(len(w.written))
 	})
 	return perStream
 }
@@ -220,6 +227,54 @@ func TestGateReadsNoMoreForRelatedGroups(t *testing.T) {
 	if few, many := gateReads(t, 4), gateReads(t, 32); few == 0 || many > 2*few {
 		t.Errorf("%.0f bytes for each stream with 32 groups, and %.0f with 4", many, few)
 	}
+}
+
+// Group 1 has the sibling 2 and the child 3.
+func TestGateSkipsOnlyTheRootsOfSiblings(t *testing.T) {
+	variants := []string{"sibling", "child", "sibling after a full checkpoint", "sibling that lacks an object", "child with a sibling's share"}
+	inWorlds(t, variants, func(t *testing.T, w *world, variant string) {
+		defer w.beat(t)()
+		for _, parent := range []int{0, 0, 1} {
+			for i := range 20 {
+				w.create(stream.Name(fmt.Sprint("v1/s", len(w.groups()), "-", i)), "bytes")
+			}
+			pass(testInterval)
+			w.split(w.groups()[parent], false)
+			pass(2 * testInterval)
+		}
+		w.stop()
+		w.stop = func() {}
+		edit := func(group uint32, change func(*manifest.Root)) {
+			writer := manifest.NewWriter(w.store, testStore, group)
+			root, err := writer.Claim(t.Context(), 50)
+			change(&root)
+			noError(t, errors.Join(err, writer.Write(t.Context(), root)))
+		}
+		other, key := uint32(2), unusedKey(1)
+		if strings.HasPrefix(variant, "child") {
+			other = 3
+		}
+		switch variant {
+		case "child with a sibling's share": // as a restore can leave it, which also forgets the parent
+			edit(3, func(r *manifest.Root) { r.Share = w.root(t, 2).Share })
+			edit(1, func(r *manifest.Root) { r.State = w.root(t, 2).State })
+		case "sibling that lacks an object":
+			objects, err := deletion.StreamObjects(t.Context(), w.store, w.root(t, 2))
+			noError(t, err)
+			w.takeAway(t, coldobject.Of(2, objects[0]).Key())
+		}
+		store, in, request := &metered{Conditional: w.store}, new(deletion.Inspector), deletion.Request{Group: 1, Candidates: []string{key}}
+		if found := store.inspect(t, in, request); w.clears(found, key) == strings.Contains(variant, "lacks") {
+			t.Fatalf("at first: %+v", found)
+		}
+		if variant == "sibling after a full checkpoint" {
+			edit(1, func(r *manifest.Root) { r.Full++ })
+		}
+		noError(t, w.store.Put(t.Context(), coldobject.Prefix(other)+"root.json", []byte("junk")))
+		if found := store.inspect(t, in, request); (found.Vetoes[key].Group == other) == (variant == "sibling") {
+			t.Errorf("with a damaged root: %+v", found)
+		}
+	})
 }
 
 // Each table takes minutes to read, as a large one does.

@@ -83,6 +83,7 @@ type Inspector struct {
 	predating map[manifest.BackupID]bool // backups from before the group was split off
 	unrelated map[uint32]bool            // groups that descend from another initial group
 	verified  map[uint32]verifiedRoot    // by descendant
+	siblings  siblings
 }
 
 // verifiedRoot describes a descendant's root that lacked no object, except those whose loss is accepted.
@@ -114,7 +115,8 @@ func (in *Inspector) Inspect(ctx context.Context, m Manifest, r Request) (Findin
 		in.Tables = NewTableCache(nil)
 	}
 	if in.parts == nil {
-		*in = Inspector{in.Tables, make(map[partID]partNeeds), make(map[manifest.BackupID]bool), make(map[uint32]bool), make(map[uint32]verifiedRoot)}
+		in.parts, in.predating = make(map[partID]partNeeds), make(map[manifest.BackupID]bool)
+		in.unrelated, in.verified = make(map[uint32]bool), make(map[uint32]verifiedRoot)
 	}
 	i := &inspection{Inspector: in, Manifest: m, request: r, allowance: maxReading, unreadable: make(map[partID]error)}
 	err := i.run(ctx)
@@ -222,8 +224,9 @@ func (i *inspection) readRoots(ctx context.Context) error {
 	i.found.TableLost = i.found.TableLost || isDamage(err)
 	ours, named := i.Identity.ShareOf(self, own.Share), descendants{}
 	named.add(i.include(complete.Children(own)))
+	i.siblings.refresh(own)
 	for group := self + 1; i.needsRoots() && !isOutage(err); group++ {
-		if !i.mayShare(group) {
+		if !i.mayShare(group) || i.siblings.groups[group] && named[group] == nil {
 			continue
 		}
 		var root *manifest.Root
@@ -244,7 +247,9 @@ func (i *inspection) readRoots(ctx context.Context) error {
 			if !i.unrelated[group] {
 				named.add(i.include(complete.Children(root)))
 				i.rootless = i.rootless || root.State == nil
-				err = i.keepForDescendant(ctx, root)
+				if err = i.keepForDescendant(ctx, root); err == nil {
+					err = i.noteSibling(ctx, root, ours)
+				}
 			}
 		}
 	}

@@ -97,7 +97,7 @@ func (s stack) ownKey(table int) countKey { return countKey{tables: s.digests[ta
 
 func (s stack) hiddenKey(table int) countKey { return countKey{s.slice(0, table+1).digest(), true} }
 
-// needed returns those of a root's StreamObjects that matter to the caller. It does not check that the tables still exist.
+// needed returns those of a root's StreamObjects that matter. It does not check that the tables still exist.
 func (c *TableCache) needed(ctx context.Context, s stack, matters func(object uint64) bool) (objects []uint64, err error) {
 	defer func() {
 		for i := 0; isDamage(err) && i < len(s.tables); i++ { // so that no later answer overlooks the damage
@@ -199,7 +199,7 @@ func (c *TableCache) hidden(ctx context.Context, s stack) (counts []references, 
 	return counts, nil
 }
 
-// narrow returns a stack's tables. From the given number of oldest ones, it omits blocks that have no name of the others.
+// narrow returns a stack's tables. From the given number of oldest ones, it omits blocks with no name of the others.
 func (c *TableCache) narrow(ctx context.Context, s stack, older int) ([]manifest.Table, error) {
 	if !slices.ContainsFunc(s.tables[:older], func(t manifest.Table) bool { return len(t.Blocks) > maxGap }) {
 		return s.tables, nil
@@ -220,8 +220,8 @@ func (c *TableCache) narrow(ctx context.Context, s stack, older int) ([]manifest
 	return append(narrowed, s.tables[older:]...), err
 }
 
-// scan visits each name in some tables of a stack once, in order. After a failed request it goes on where it was, unless
-// it has got no further since the last one. A table can take thousands of requests, of which one may well fail.
+// scan visits each name in some tables of a stack once, in order. A table can take thousands of requests, of which
+// one may well fail. So it then goes on where it was, unless it has got no further since the last failure.
 func (c *TableCache) scan(ctx context.Context, s stack, tables []manifest.Table, visit func(string, []manifest.RowVersion) error) error {
 	var last string
 	var left int64
