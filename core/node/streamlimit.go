@@ -15,6 +15,9 @@ const (
 	indexShare = 0.75
 	// minEntrySpace is the least disk space that a further stream is expected to take.
 	minEntrySpace = 128
+	// maxGroupEntries is the size of stream entries that a checkpoint can list, unless names share more than about 50
+	// bytes. A group comes near it only if it is not split: on a standalone node, or if one slot dominates it.
+	maxGroupEntries = 8 << 30
 	// limitLifetime is how long a computed limit is used. Creations must not each ask the file system.
 	limitLifetime = time.Second
 )
@@ -30,6 +33,7 @@ type streamLimit struct {
 
 type computedLimit struct {
 	streams int64
+	byGroup bool // the largest group's checkpoint sets it, and not the disk
 	at      time.Time
 }
 
@@ -39,6 +43,8 @@ type indexUse struct {
 	bytes   int64 // of all tables
 	largest int64 // of one group's tables; the journal refuses entries unless that much stays free
 	free    int64 // apart from what the journal may take
+
+	groupEntries int64 // upper bound on the bytes of one group's entries; 0 if there are no checkpoints
 }
 
 // capacity returns how many entries fit, if further ones are like the present ones and are spread like them.
@@ -50,6 +56,17 @@ func (u indexUse) capacity() int64 {
 	return int64(indexShare * float64(u.bytes+u.free) / (1 + rewrite) / each)
 }
 
+// limit returns the capacity, or less if the largest group would outgrow its checkpoint before. That group counts only
+// from a size that a split would have prevented, since the limit would otherwise seem near all the time.
+func (u indexUse) limit() (streams int64, byGroup bool) {
+	streams = u.capacity()
+	if u.groupEntries < maxGroupEntries*3/4 {
+		return streams, false
+	}
+	listed := int64(float64(u.entries) * maxGroupEntries / float64(u.groupEntries))
+	return min(streams, listed), listed < streams
+}
+
 // current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams would multiply the groups,
 // and members of earlier releases would refuse them.
 func (l *streamLimit) current() int64 {
@@ -58,7 +75,8 @@ func (l *streamLimit) current() int64 {
 	}
 	last := l.computed.Load()
 	if last == nil || time.Since(last.at) >= limitLifetime {
-		last = &computedLimit{max(l.fixed, l.space().capacity()), time.Now()}
+		streams, byGroup := l.space().limit()
+		last = &computedLimit{max(l.fixed, streams), byGroup, time.Now()}
 		l.computed.Store(last)
 	}
 	return last.streams
@@ -71,7 +89,11 @@ func (l *streamLimit) exceededBy(streams int64) bool {
 
 // explain says which limit a refused creation has met.
 func (l *streamLimit) explain() string {
-	if limit := l.current(); limit != l.fixed {
+	limit := l.current()
+	if last := l.computed.Load(); last != nil && last.byGroup {
+		return "a group that is not split has as many as its checkpoint can list, and --max-streams is not set"
+	}
+	if limit != l.fixed {
 		return fmt.Sprintf("the node's disk has room for about %d, which is the default of --max-streams", limit)
 	}
 	return fmt.Sprintf("--max-streams is %d, and all %[1]d are in use on the node", l.fixed)
@@ -81,8 +103,14 @@ func (l *streamLimit) explain() string {
 func (n *Node) indexUse() indexUse {
 	streams, expired := countStreams(n.groups)
 	free, _ := n.options.FS.Free(n.options.Dir)
-	return indexUse{
+	u := indexUse{
 		entries: streams + expired, bytes: n.indexer.tables.Stats().Bytes, largest: largestIndex(n.groups),
 		free: free - n.options.JournalBytes,
 	}
+	if n.store.roots != nil {
+		for _, g := range n.groups.All() {
+			u.groupEntries = max(u.groupEntries, g.Engine.Replica().IndexedEntryBytes())
+		}
+	}
+	return u
 }

@@ -21,6 +21,23 @@ func TestTheDiskOfTheProductionExampleHoldsAYear(t *testing.T) {
 	}
 }
 
+// All streams have one affinity key, and the disk has room for several times what a checkpoint can list.
+func TestCreationsAreRefusedBeforeAGroupOutgrowsItsCheckpoint(t *testing.T) {
+	const volume, entry = 117e9, 138
+	for _, c := range []struct {
+		bytes           int64
+		warned, refused bool
+	}{{4 << 30, false, false}, {7 << 30, true, false}, {9 << 30, true, true}} {
+		use := indexUse{entries: c.bytes / entry, bytes: c.bytes, largest: c.bytes, free: volume - c.bytes, groupEntries: c.bytes}
+		groups := replica.NewSet(replica.Options{FeatureVersion: func() uint64 { return feature.LargeGroups }})
+		l := &streamLimit{fixed: 100, groups: groups, space: func() indexUse { return use }}
+		if l.exceededBy(use.entries*10/8) != c.warned || l.exceededBy(use.entries+1) != c.refused ||
+			strings.Contains(l.explain(), "checkpoint") != c.warned {
+			t.Errorf("%+v: the limit is %d for %d streams: %s", c, l.current(), use.entries, l.explain())
+		}
+	}
+}
+
 func TestTheLimitFollowsTheDiskFromFeatureVersion7(t *testing.T) {
 	for _, c := range []struct {
 		version    uint64
@@ -65,6 +82,11 @@ func TestCreationsAreRefusedBeforeTheIndexEndangersAppends(t *testing.T) {
 			}
 			if made < 200 || warned < made/10 {
 				t.Errorf("%d groups: %d streams fit, and the alert was due for the last %d", groups, made, warned)
+			}
+			for _, g := range n.groups.All() {
+				if r := g.Engine.Replica(); r.IndexBytes() > 0 && r.IndexedEntryBytes() == 0 {
+					t.Errorf("group %d has tables, but reports no entries in them", g.ID)
+				}
 			}
 			for i := range made {
 				mustAppend(t, n, addition(numbered(i), octets, []byte("x")))
