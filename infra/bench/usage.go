@@ -38,6 +38,18 @@ func startMeter(t Target) meter {
 	return m
 }
 
+// Meter starts to measure a load that is not a Workload. The function that it returns gives the load's throughput and usage.
+func Meter(t Target) func(operations int64) []Figure {
+	m := startMeter(t)
+	return func(operations int64) []Figure {
+		var r Result
+		s := m.read()
+		r.add("throughput", float64(operations)/s.elapsed.Seconds(), unitRate)
+		r.addUsage(s, operations)
+		return r.Figures
+	}
+}
+
 func serverUsage(t Target) ([]usage, error) {
 	if len(t.PIDs) == 0 {
 		return nil, fmt.Errorf("no --pid was given")

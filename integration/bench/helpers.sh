@@ -45,9 +45,10 @@ launch() {
     bash "$work/$1.sh"
 }
 
-# await N COMMAND... repeats the command until it succeeds. It fails if the server exits, or after five minutes.
+# await N COMMAND... repeats the command until it succeeds. It fails if the server exits, or after $patience seconds.
+patience=300
 await() {
-    local deadline=$((SECONDS + 300))
+    local deadline=$((SECONDS + patience))
     until "${@:2}" >/dev/null; do
         if ! alive "$1" || ((SECONDS > deadline)); then die "server $1, ${*:2}: $(tail -n 5 "$work/$1.log")"; fi
         sleep 0.02

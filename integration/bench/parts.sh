@@ -4,6 +4,7 @@
 source integration/bench/helpers.sh
 source integration/bench/soak.sh
 source integration/bench/tokens.sh
+source integration/bench/year.sh
 
 realistic=(--producer --content-type application/json)
 

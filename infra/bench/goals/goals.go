@@ -171,3 +171,29 @@ func Tokens() []Goal {
 	}
 	return list
 }
+
+// Year returns the goals of a group with ten times the stored streams of another.
+func Year() []Goal {
+	ratio := func(what, run, figure string, most float64) Goal {
+		return Goal{What: "more / fewer streams, " + what, Of: Measure{run, "more", figure}, Against: "fewer", Bound: most}
+	}
+	rate := func(run string) Goal {
+		g := ratio(run+" a second", run, "throughput", 0.9)
+		g.AtLeast = true
+		return g
+	}
+	return []Goal{
+		rate("appends"),
+		rate("creates"),
+		ratio("CPU for an append", "appends", "server CPU", 0),
+		ratio("CPU for a create", "creates", "server CPU", 0),
+		ratio("p99 of appends", "steady", "latency p99", 1.5),
+		ratio("memory beyond the caches", "memory", "value", 1.5),
+		ratio("a split's pause", "splitting", "latency max", 2),
+		ratio("a subscription's takeover", "takeover", "value", 2),
+		ratio("CPU for that takeover", "takeover-cpu", "value", 0),
+		ratio("replacing a node", "replacement", "value", 12),
+		ratio("longest append meanwhile", "replacing", "latency max", 0),
+		ratio("a restore", "restore", "value", 12),
+	}
+}

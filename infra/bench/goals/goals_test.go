@@ -103,7 +103,7 @@ func TestAReportThatIsNoneIsNamed(t *testing.T) {
 // TestGoalsCanBeTold fails when two goals cannot be told apart.
 func TestGoalsCanBeTold(t *testing.T) {
 	seen := map[string]bool{}
-	for _, g := range slices.Concat(goals.Comparison(), goals.Cluster(), goals.Edges(), goals.Growth(), goals.Tokens()) {
+	for _, g := range slices.Concat(goals.Comparison(), goals.Cluster(), goals.Edges(), goals.Growth(), goals.Tokens(), goals.Year()) {
 		if g.What == "" || seen[g.What] || g.Factor > 0 && g.Baseline == (goals.Measure{}) {
 			t.Errorf("%+v", g)
 		}
