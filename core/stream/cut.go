@@ -104,6 +104,16 @@ func (c *Cut) Each(visit func(Changed) bool) error {
 	return t.err()
 }
 
+// EachUnflushed is like Each, for the streams that have unflushed bytes. Those are all in memory, so it reads no index.
+func (c *Cut) EachUnflushed(visit func(Changed) bool) {
+	tree(&c.snapshot.streams.cache).Scan(func(name Name, s *state) bool {
+		return s.absent || s.unflushed() == 0 || visit(Changed{Name: name, state: s})
+	})
+}
+
+// HasUnflushed reports whether the stream has unflushed bytes.
+func (s *Changed) HasUnflushed() bool { return s.state.unflushed() > 0 }
+
 // Unflushed returns up to limit of the stream's unflushed bytes. They start at position from, or at the first unflushed
 // byte if that is later.
 func (s *Changed) Unflushed(from uint64, limit int64) FlushCandidate {

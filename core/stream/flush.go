@@ -135,6 +135,24 @@ func (s *Snapshot) EachObject(visit func(object uint64, live Live)) {
 	})
 }
 
+// LiveIn returns the part of a cold object that this group's streams use.
+func (s *Snapshot) LiveIn(id uint64) Live {
+	o, _ := tree(&s.objects).Get(id)
+	return Live{o.ranges, o.bytes, o.names}
+}
+
+// Flushed returns the flushed part of a stream, or nil if there is no such stream. Check Err after a nil result.
+func (s *Snapshot) Flushed(name Name) *Flushed {
+	st, ok := s.streams.Get(name)
+	if !ok {
+		return nil
+	}
+	return new(Flushed).describe(st)
+}
+
+// Streams returns how many streams the group has.
+func (s *Snapshot) Streams() int { return s.streams.Len() }
+
 // EachFlushedTo calls visit with every stream that has flushed ranges in the given objects, in name order, until visit
 // returns false. It may also visit streams whose ranges are all in other objects, so visit must check the ranges. The
 // argument of visit is valid only during that call.
