@@ -24,6 +24,24 @@ type backupWriter struct {
 	kick        func()
 }
 
+// due reports whether backUp has a step to take now. After a checkpoint has failed, parts wait for the next one that
+// succeeds. The part of a large group also waits until the node has room for a long job.
+func (w *backupWriter) due(r *replica) bool {
+	if r.notes.Paused(time.Now()) {
+		return false
+	}
+	p, cp := r.published, w.checkpoints
+	return slices.ContainsFunc(r.Backups(), func(n BackupNote) bool {
+		if !needsStep(n) || n.Gone || n.Term != p.term {
+			return needsStep(n)
+		}
+		return p.done == p.begun && (cp.long < maxLongBackups || !cp.isLong(p.root.Tables))
+	})
+}
+
+// needsStep reports whether a backup's part must still be written or deleted.
+func needsStep(n BackupNote) bool { return (n.To == 0 || n.Gone) && n.Name != "" }
+
 // backUp takes the next step for each backup that has a BackupNote in the group. For a new backup, it writes the
 // group's part. For a backup that is being deleted (BackupNote.Gone), it deletes the part.
 //
@@ -31,10 +49,10 @@ type backupWriter struct {
 // because the root must first be claimed for the new term (see rootClaimer).
 func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 	for _, n := range r.Backups() {
-		if n.To != 0 && !n.Gone || n.Name == "" {
+		if !needsStep(n) {
 			continue
 		}
-		if r.Term() != r.published.term {
+		if !r.inClaimedTerm() || r.backoff.unsettled {
 			return // this node must claim the root for the new term before it numbers objects in that term
 		}
 		if n.Gone {
@@ -47,8 +65,10 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 			n.Term = r.published.term
 		} else {
 			n.To, n.BackupDamage = w.backUpTo(ctx, r, n.BackupID)
-			if n.To == 0 {
+			if n.To == 0 && (r.published == nil || r.backoff.Closed(time.Now())) {
 				return
+			} else if n.To == 0 {
+				continue // the part has to wait, but another backup's step need not
 			}
 		}
 		if err := r.NoteBackup(ctx, n); err != nil {
@@ -74,17 +94,24 @@ func (w *backupWriter) noteFailed(r *replica, err error) {
 // result is an upper bound on the numbers of the objects that the part needs (BackupNote.To), or 0 after a failure. The
 // second result describes any objects that the part needs but that are missing from the store.
 func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.BackupID) (uint64, manifest.BackupDamage) {
+	if p, cp := r.published, w.checkpoints; p.done != p.begun || cp.isLong(p.root.Tables) && !cp.admitLong(r, maxLongBackups) {
+		return 0, manifest.BackupDamage{}
+	}
 	missing, ok := w.checkedCheckpoint(ctx, r)
 	if ok && slices.ContainsFunc(r.published.root.Keys(), func(key string) bool { return slices.Contains(missing, key) }) {
 		// A missing object holds the checkpoint's tables or metadata entries. Unlike stream data, these can be rewritten
 		// from the group's state, so write another checkpoint that does so.
-		r.rewriteTables, r.published.metadata = true, unknownVersion
+		r.dropTables()
+		r.published.metadata = unknownVersion
 		missing, ok = w.checkedCheckpoint(ctx, r)
 	}
 	if !ok {
 		return 0, manifest.BackupDamage{}
 	}
 	part := manifest.BackupPart{To: r.NextObject(), Root: r.published.root}
+	if !r.inClaimedTerm() { // the bound may be of a later term, and would then outrank the part of another leader
+		return 0, manifest.BackupDamage{}
+	}
 	if len(missing) > 0 {
 		part.BackupDamage = manifest.BackupDamage{Missing: len(missing), FirstMissing: missing[0]}
 		w.log.Error("a backup needs objects that the store lacks", "backup", id.Name, "group", r.ID(), "objects", len(missing), "first", missing[0])
@@ -94,11 +121,14 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 			invariants.Check(object <= part.To, "a backup's bound covers the objects with its tables")
 		}
 	}
-	err := manifest.AdvanceBackup(ctx, w.claim.Load().roots, id, &part)
-	if err == nil {
+	writer := r.published.writer
+	err := r.jobs.call(func() error {
+		if err := manifest.AdvanceBackup(ctx, w.claim.Load().roots, id, &part); err != nil {
+			return err
+		}
 		// A restore claims the roots and then lists the backups. So either it finds the part, or this check fails.
-		err = r.published.writer.Check(ctx)
-	}
+		return writer.Check(ctx)
+	})
 	if err != nil {
 		w.backupFailed(ctx, r, err)
 		return 0, manifest.BackupDamage{}
@@ -117,7 +147,11 @@ func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missi
 	if !w.checkpoints.checkpoint(ctx, r) {
 		return nil, false
 	}
-	missing, err := NewInventory(w.store).Missing(ctx, &r.published.root)
+	root := r.published.root
+	err := r.jobs.call(func() (err error) {
+		missing, err = NewInventory(w.store).Missing(ctx, &root)
+		return err
+	})
 	if err != nil {
 		w.backupFailed(ctx, r, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,7 @@ type checkpointer struct {
 	trace    traceFunc
 	count    *FlushStats
 	now      func() time.Time // see Options.Now
+	long     int              // number of long jobs that are running; see admitLong
 }
 
 func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, count *FlushStats) *checkpointer {
@@ -35,93 +37,177 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 	}
 }
 
-// checkpoint writes a group's changes since the last checkpoint: it uploads the unflushed bytes and the changed stream
-// entries as cold objects, then writes the root that references them. It reports whether the manifest is now up to
-// date.
-func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
-	p := r.published
-	p.due, p.periodic = time.Now().Add(cp.manifest.Interval), true
-	if age := cp.now().Sub(time.UnixMilli(p.root.Full)); len(p.root.Tables) > 1 && age.Abs() > cp.manifest.Rewrite {
+// A job is long if it writes or reads a table of several objects. These are the most long jobs that a node runs at a time.
+const (
+	maxLong        = maxPublishing - 1 // so that the checkpoints of other groups go on
+	maxLongBackups = maxLong - 1       // so that a split does not wait for a backup of all groups
+)
+
+// admitLong reports whether a group's job may do long work, given a limit on long jobs. If so, the job counts as long until
+// it ends.
+func (cp *checkpointer) admitLong(r *replica, limit int) bool {
+	if !r.publishing.long && cp.long < limit {
+		r.publishing.long = true
+		cp.long++
+	}
+	return r.publishing.long
+}
+
+// checkpointPlan says which tables a checkpoint replaces.
+type checkpointPlan struct {
+	base      stream.Base // the zero value asks for all entries
+	kept      int         // see keptTables
+	postponed bool        // a rewrite or a merge is left to a later checkpoint
+}
+
+// plan plans a group's next checkpoint. Until a long rewrite or merge has ended, the store gets none of the group's
+// changes, and an interruption loses all of its work. So if the changes can be written without it, they go first, and it
+// follows in a checkpoint of its own (resumes), once the node has no other long job.
+func (cp *checkpointer) plan(r *replica, resumes bool) checkpointPlan {
+	p, tables := r.published, r.published.root.Tables
+	if age := cp.now().Sub(time.UnixMilli(p.root.Full)); len(tables) > 1 && age.Abs() > cp.manifest.Rewrite {
 		r.rewriteTables = true
 	}
-	base, kept := p.base, keptTables(p.root.Tables)
-	if r.rewriteTables || kept == 0 && len(p.root.Tables) > 0 || !base.Committed && !cp.hasTables(ctx, &p.root) {
-		base = stream.Base{}
+	plan := checkpointPlan{base: p.base, kept: keptTables(tables)}
+	if r.rewriteTables || plan.kept == 0 && len(tables) > 0 {
+		plan = checkpointPlan{}
 	}
-	invariants.Check(!r.backoff.unsettled, "a checkpoint begins only when the outcome of each earlier proposal is known")
+	if p.base.Index != 0 && cp.isLong(tables[plan.kept:]) && (!resumes || cp.long > 0) {
+		return checkpointPlan{base: p.base, kept: min(len(tables), maxDeltas), postponed: true}
+	}
+	return plan
+}
+
+// checkpoint writes a group's changes since the last checkpoint: it uploads the unflushed bytes and the changed stream
+// entries as cold objects, then writes the root that references them. It reports whether the manifest is now up to
+// date. Only the group's publishing job may call it.
+func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
+	p := r.published
+	resumes := p.postponed && !r.isFinal()
+	p.due, p.periodic, p.postponed = time.Now().Add(cp.manifest.Interval), true, false
+	p.begun++
+	if p.base.Index != 0 && !p.base.Committed && !cp.hasTables(ctx, r) {
+		p.base = stream.Base{}
+	}
+	if r.jobs.call(func() error { return r.storing.await(ctx) }) != nil {
+		p.retry()
+		return false
+	}
+	endStoring := sync.OnceFunc(r.endStoring)
+	defer endStoring()
+	// A flush may have failed meanwhile. The checkpoint then stays due until the pause has ended.
+	if now := time.Now(); !r.inClaimedTerm() || !r.isFinal() && (r.backoff.Closed(now) || cp.uploads.putsBlocked(r, now)) {
+		p.due, p.periodic = now, false
+		return false
+	}
+	plan, failed := cp.plan(r, resumes), p.failures > 0
 	// Nothing may wait between these two calls: a recovery prefers every replica that is beyond the root's index.
 	applied := r.Applied()
-	cut := r.Cut(base)
+	cut := r.Cut(plan.base)
 	defer cut.Release()
 	if !cp.mayPublish(ctx, r, cut) {
-		p.due, p.periodic = time.Now().Add(childRootPoll), false
+		p.poll()
 		return false
 	}
 	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata
-	if unchanged && !r.rewriteTables && !r.isFinal() {
-		p.base, p.current, p.failures = cut.Next(), true, 0
-		p.releaseGarbage(cut, time.Now().Add(cp.manifest.Grace)) // objects may have become garbage because a split moved their streams
-		r.Published(p.term, p.root.Applied)
-		return true
+	if unchanged && (plan.postponed || !r.rewriteTables && !resumes) && !r.isFinal() {
+		p.base, p.current = cut.Next(), true
+		p.releaseGarbage(unswept(r, cut), time.Now().Add(cp.manifest.Grace)) // objects may have become garbage because a split moved their streams
+	} else if !cp.write(ctx, r, cut, applied, plan, endStoring) {
+		return false
+	}
+	p.done, p.failures, p.postponed = p.begun, 0, plan.postponed && !failed // a rewrite that fails waits for an interval
+	r.Published(p.term, p.root.Applied)
+	return true
+}
+
+// write uploads a cut, replaces the root, and reports whether that succeeded. The caller holds r.storing, and write
+// calls endStoring once the cut's bytes are committed.
+func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, applied uint64, plan checkpointPlan, endStoring func()) bool {
+	p, kept := r.published, plan.kept
+	tables, merged, full := p.root.Tables[:kept:kept], p.root.Tables[kept:], p.root.Full
+	long := cp.isLong(merged)
+	if cut.Full {
+		tables, merged, full = nil, nil, cp.now().UnixMilli()
+		long = uint64(cut.Streams())*typicalRow > cp.uploads.partBytes()
+	}
+	if long && (cut.Full || !plan.postponed) && !cp.admitLong(r, maxLong) {
+		p.poll()
+		return false
 	}
 	ctx, end := cp.trace(ctx, r.ID())
 	defer end()
-	if err := cp.saveRoot(ctx, r, cut); err != nil {
-		cp.roots.publishFailed(ctx, r, p.term, err)
-		return false
+	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}, endStoring: endStoring}
+	err := t.addBytes(ctx, cut)
+	if err == nil && long {
+		err = t.detach(ctx) // before saveRoot, which may read the tables of a split's child
 	}
-	tables, merged, full := p.root.Tables[:kept:kept], p.root.Tables[kept:], p.root.Full
-	if cut.Full {
-		tables, merged, full = nil, nil, cp.now().UnixMilli()
+	if err == nil {
+		if err := cp.saveRoot(ctx, r, cut); err != nil {
+			cp.roots.publishFailed(ctx, r, p.term, err)
+			return false
+		}
+		err = t.addEntries(ctx, cut, merged)
 	}
-	table, err := cp.storeCut(ctx, r, cut, merged)
+	endStoring()
+	metadata := p.root.Metadata
+	if err == nil && cut.MetadataVersion() != p.metadata {
+		metadata, err = cp.storeMetadata(ctx, r, cut)
+	}
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
-		// If an earlier table is unreadable, the next checkpoint must write all entries anew.
-		r.rewriteTables = r.rewriteTables || IsLost(err) || errors.Is(err, manifest.ErrDamaged)
-		p.retry()
+		if IsLost(err) || errors.Is(err, manifest.ErrDamaged) { // an earlier table is unreadable
+			r.dropTables()
+		}
+		p.abandon(time.Now().Add(cp.manifest.Grace))
 		return false
 	}
 	next := manifest.Root{
 		Group: r.ID(), Term: p.term, Applied: applied, Cut: cut.Time(), State: cut.State(), Streams: cut.Streams(),
-		Metadata: p.root.Metadata, Tables: tables, Full: full, Share: cut.Claim(),
+		Metadata: metadata, Tables: tables, Full: full, Share: cut.Claim(),
 	}
-	if len(table.Blocks) > 0 {
-		next.Tables = append(next.Tables, table)
-	}
-	if cut.MetadataVersion() != p.metadata {
-		next.Metadata, err = cp.storeMetadata(ctx, r, cut)
-		if err != nil {
-			p.retry()
-			return false
-		}
+	if len(t.table.Blocks) > 0 {
+		next.Tables = append(next.Tables, t.table)
 	}
 	r.markFinal(&next)
 	invariants.Check(len(next.Tables) <= max(1+maxDeltas, len(p.root.Tables)), "a checkpoint adds no table to a root that has the maximum")
-	err = p.writer.Write(ctx, next)
-	if err != nil {
+	if err := r.jobs.call(func() error { return p.writer.Write(ctx, next) }); err != nil {
 		invariants.Mark("cold: the write of a root has an unknown outcome or is refused")
 		cp.roots.publishFailed(ctx, r, p.term, err)
 		return false
 	}
-	p.advance(next, cut, time.Now().Add(cp.manifest.Grace))
-	r.Published(p.term, next.Applied)
-	r.rewriteTables, p.failures = false, 0
+	p.advance(next, cut, unswept(r, cut), time.Now().Add(cp.manifest.Grace))
+	if cut.Full {
+		r.rewriteTables, p.doneFull = false, p.begun
+	}
 	cp.count.Checkpoints.Add(1)
 	return true
+}
+
+// dropTables makes the next checkpoint write all entries, without postponing that.
+func (r *replica) dropTables() { r.rewriteTables, r.published.base = true, stream.Base{} }
+
+// unswept returns a cut's garbage, except the objects that were deleted since the cut.
+func unswept(r *replica, cut *stream.Cut) []uint64 {
+	left := sortedGarbage(r)
+	return slices.DeleteFunc(slices.Clone(cut.Garbage()), func(object uint64) bool { return !hasObject(left, object) })
 }
 
 // saveRoot saves the stored root as a backup if the cut, or a new child's root, needs a missing object that the stored root does
 // not need. The store may have been rolled back, and the stored root may then be the only reference to the surviving bytes.
 func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cut) error {
 	m, p := manifestOf(cp.options, cp.claim.Load()), r.published
-	endangered, err := m.Endangered(ctx, &p.root, cut.Objects())
-	if !endangered && err == nil && cp.dropsSlots(r, cut) {
-		endangered, err = m.EndangeredBySplit(ctx, &p.root, cut.MovedSlots())
-	}
-	if !endangered && err == nil && p.root.State == nil {
-		endangered, err = m.EndangeredWithoutRoot(ctx, r.ID(), cut.Claim(), cut.Objects())
-	}
+	endangered, dropsSlots := false, cp.dropsSlots(r, cut)
+	err := r.jobs.call(func() (err error) {
+		endangered, err = m.Endangered(ctx, &p.root, cut.Objects())
+		if !endangered && err == nil && dropsSlots {
+			endangered, err = m.EndangeredBySplit(ctx, &p.root, cut.MovedSlots())
+		}
+		if !endangered && err == nil && p.root.State == nil {
+			endangered, err = m.EndangeredWithoutRoot(ctx, r.ID(), cut.Claim(), cut.Objects())
+		}
+		return err
+	})
 	if !endangered {
 		return err
 	}
@@ -202,7 +288,23 @@ func (l *layout) store(ctx context.Context) error {
 	l.endObject()
 	drafts := l.filled
 	l.filled = nil
-	return l.uploads.storeObjects(ctx, l.replica, drafts...)
+	return l.storeDrafts(ctx, drafts...)
+}
+
+// errTermEnded ends a checkpoint whose next object may have a number of a later term, for which the root is not claimed.
+var errTermEnded = errors.New("the term of the checkpoint has ended")
+
+func (l *layout) storeDrafts(ctx context.Context, drafts ...draft) error {
+	r := l.replica
+	if !r.inClaimedTerm() {
+		return errTermEnded
+	}
+	for _, d := range drafts {
+		if d.chunks[0].Name == tableName { // a table comes last, so the object has no stream bytes
+			r.published.unproposed = append(r.published.unproposed, coldobject.ID{Group: r.ID(), Object: d.object}.Key())
+		}
+	}
+	return l.uploads.await(ctx, r, l.uploads.begin(ctx, r.ID(), drafts))
 }
 
 // storeMetadata uploads the checkpoint's metadata entries as one object, and returns that object's number, or 0 if
@@ -213,6 +315,9 @@ func (cp *checkpointer) storeMetadata(ctx context.Context, r *replica, cut *stre
 		return 0, nil
 	}
 	id := coldobject.ID{Group: r.ID(), Object: r.NextObject()}
+	if !r.inClaimedTerm() {
+		return 0, errTermEnded
+	}
 	o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "metadata", To: uint64(len(data)), Parts: [][]byte{data}}})
 	if err != nil {
 		r.commitFailed(err)
@@ -256,9 +361,6 @@ func (cp *checkpointer) dropsSlots(r *replica, cut *stream.Cut) bool {
 	store := &cp.claim.Load().store
 	return len(cut.MovedSlots()) > 0 && store.ShareOf(r.ID(), cut.Claim()) != store.ShareOf(r.ID(), r.published.root.Share)
 }
-
-// childRootPoll is how often a group that was split checks whether its children have roots.
-const childRootPoll = time.Second
 
 // mayPublish reports whether a group may write its next root. A group that was split (the parent) may have to wait. Its
 // next root will omit the streams that moved to the child. Until the child writes a root, the parent's old root is the

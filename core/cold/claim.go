@@ -35,10 +35,16 @@ func (rc *rootClaimer) tryClaim(ctx context.Context, r *replica, term uint64) bo
 	return rc.claimRoot(ctx, r, term) == nil
 }
 
+// errClaimInUse means that a checkpoint of an earlier term has not ended yet.
+var errClaimInUse = errors.New("the former claim is still in use")
+
 // claimRoot is like tryClaim but returns the error, which it has already passed to publishFailed.
 func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) error {
 	if r.published != nil && r.published.term == term {
 		return nil
+	}
+	if r.publishing != nil {
+		return errClaimInUse
 	}
 	c := rc.claim.Load()
 	p := &published{

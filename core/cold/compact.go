@@ -111,16 +111,44 @@ func (c *compactor) beginCompaction(ctx context.Context) {
 	if r == nil || now.Before(r.compaction.due) {
 		return
 	}
-	if r.compaction.examination.due(c.now()) {
-		if err := r.fence(ctx); err != nil {
-			r.commitFailed(err)
-			return
-		}
-	} else if r.compaction.planned != 0 && r.Applied() == r.compaction.planned && now.Before(r.compaction.plannedAt.Add(idlePlanInterval)) {
+	switch {
+	case r.compaction.examination.due(c.now()):
+		c.whenFree(ctx, r, func() { c.fence(ctx, r) })
+	case r.compaction.planned != 0 && r.Applied() == r.compaction.planned && now.Before(r.compaction.plannedAt.Add(idlePlanInterval)):
 		r.compaction.due = now.Add(c.settings.Interval)
+	default:
+		c.beginTask(ctx, r)
+	}
+}
+
+// whenFree locks r.storing, and then calls a function that must release it. If it has to wait, it does so as the current
+// task. Merely trying again later would not do, because a busy group is always flushing.
+func (c *compactor) whenFree(ctx context.Context, r *replica, then func()) {
+	if r.storing.tryLock() {
+		then()
 		return
 	}
-	l := frozenGroup{now, r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
+	c.tasks.start(func() error { return r.storing.await(ctx) }, func(err error) {
+		if err == nil {
+			then()
+		}
+	})
+}
+
+// fence commits the fence that precedes a day's search, releases r.storing, and begins the search.
+func (c *compactor) fence(ctx context.Context, r *replica) {
+	err := r.fence(ctx)
+	r.endStoring()
+	if err != nil {
+		r.commitFailed(err)
+		return
+	}
+	c.beginTask(ctx, r)
+}
+
+// beginTask starts the task for beginCompaction.
+func (c *compactor) beginTask(ctx context.Context, r *replica) {
+	l := frozenGroup{time.Now(), r.Applied(), c.reader.Pin(r.ID()), r.Freeze()}
 	r.beginExamination(c.schedule, c.now(), l.state)
 	if len(r.compaction.examination.left) > 0 {
 		c.examine(ctx, r, l)
@@ -163,11 +191,18 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		if err == nil && len(ranges) == 0 && !e.retry() {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
 		}
-		if err != nil || len(ranges) == 0 || r.Term() != term || c.uploads.putsBlocked(r, time.Now()) {
+		if err != nil || len(ranges) == 0 {
 			c.pauseCompaction(ctx, r, err)
 			return
 		}
-		c.putRanges(ctx, r, ranges, sources)
+		c.whenFree(ctx, r, func() {
+			if r.Term() != term || c.uploads.putsBlocked(r, time.Now()) {
+				r.endStoring()
+				c.pauseCompaction(ctx, r, nil)
+				return
+			}
+			c.putRanges(ctx, r, ranges, sources)
+		})
 	})
 }
 
@@ -223,14 +258,13 @@ func (c *compactor) nextObject(r *replica, sources []uint64) uint64 {
 // putRanges packs and uploads a compaction's object in the background, then commits it.
 //
 // The group's state accepts objects only in increasing order of their numbers. It would reject this object if a flush
-// with a higher number were committed first. So r.compactionPending keeps the group from allocating another object
-// number until the commit.
+// with a higher number were committed first. So the caller must hold r.storing, which putRanges releases after
+// the commit.
 func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobject.Range, sources []uint64) {
 	id, size := coldobject.ID{Group: r.ID(), Object: c.nextObject(r, sources)}, int64(0)
 	for _, each := range ranges {
 		size += int64(each.To - each.From)
 	}
-	r.compactionPending = true
 	var object *coldobject.Object
 	var command stream.Flush
 	c.tasks.start(func() (err error) {
@@ -242,7 +276,7 @@ func (c *compactor) putRanges(ctx context.Context, r *replica, ranges []coldobje
 		ranges = nil // a compressed object does not need them
 		return c.store.Put(ctx, id.Key(), object.Parts...)
 	}, func(err error) {
-		r.compactionPending = false
+		defer r.endStoring()
 		if object == nil {
 			c.pauseCompaction(ctx, r, err)
 			return

@@ -72,7 +72,8 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	o.Trace, o.CompactedBytes = noTrace, func(uint32) int { return 0 } // one object at a time; see finalAtOnce
 	own := newCheckpointer(&o, &f.claim, newUploader(&o, &f.claim, count), count)
 	group := &stoppedGroup{Group: r.Group, term: term}
-	last := newReplica(group, &o, count)
+	last := newReplica(group, &o, count, newJobRunner(func() {}))
+	last.jobs.mu.lock()
 	last.published = r.published
 	pauses := backoff.Backoff{Schedule: backoff.Schedule{First: 250 * time.Millisecond}}
 	for ctx.Err() == nil {
@@ -81,9 +82,11 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 			return true // a later leader has the group
 		}
 		group.objects = nil
+		last.publishing, own.long = &publishing{}, 0
 		if err == nil && own.checkpoint(ctx, last) {
 			return true
 		}
+		last.publishing = nil
 		if pauses.Failures+1 == finalAttempts {
 			break
 		}

@@ -71,7 +71,7 @@ type Options struct {
 	// no limit. It may be called concurrently.
 	Movable func(group uint32) int
 	// CompactedBytes returns the most stream bytes that a compaction of a group may copy into one object, which it holds
-	// in memory. It also bounds the objects that a flush or a checkpoint uploads at a time. Nil means
+	// in memory. It also bounds the objects that all flushes and checkpoints together upload at a time. Nil means
 	// compaction.MaxBytes. It may be called concurrently.
 	CompactedBytes func(group uint32) int
 	// ScrubDigests removes trimmed bytes from the digests of a group's streams. A digest can hold such bytes, because
@@ -114,8 +114,8 @@ func (o Options) withDefaults() Options {
 }
 
 // Flusher runs a node's jobs that change the object store, such as flushes, checkpoints, compaction and deletions. Run
-// calls the jobs in turn on one goroutine, so they need no locks. Eviction is the exception: a second goroutine evicts
-// too. The Flusher's other methods may be called concurrently with Run.
+// schedules them all. Flushes and checkpoints have their own goroutines (see jobRunner), and so has eviction. The
+// Flusher's other methods may be called concurrently with Run.
 type Flusher struct {
 	options  Options               // with defaults
 	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
@@ -126,7 +126,8 @@ type Flusher struct {
 	replicas *replicaSet
 	evictor  *evictor
 
-	// Only Run's goroutine uses the remaining fields.
+	// The lock of jobs protects the remaining fields.
+	jobs      *jobRunner
 	pace      *pace
 	uploads   *uploader
 	tasks     *taskRunner
@@ -144,13 +145,14 @@ type Flusher struct {
 func NewFlusher(o Options) *Flusher {
 	o = o.withDefaults()
 	f := &Flusher{options: o, kick: make(chan struct{}, 1), retry: make(chan struct{}, 1)}
-	f.replicas = &replicaSet{options: &o, count: &f.count, groups: make(map[uint32]Group)}
+	f.jobs = newJobRunner(f.Kick)
+	f.replicas = &replicaSet{options: &o, count: &f.count, jobs: f.jobs, groups: make(map[uint32]Group)}
 	f.evictor = &evictor{budget: o.Budget, groups: f.replicas.known, count: &f.count}
 	f.uploads = newUploader(&o, &f.claim, &f.count)
 	f.pace = &pace{pacer: o.Pacer, budget: o.Budget}
 	f.tasks = &taskRunner{kick: f.Kick}
 	f.reclaimer = &reclaimer{
-		budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace, pace: f.pace,
+		budget: o.Budget, replicas: f.replicas, evictor: f.evictor, uploads: f.uploads, trace: o.Trace, pace: f.pace, jobs: f.jobs,
 	}
 	var checkpoints *checkpointer
 	if o.Manifest != nil {
@@ -159,7 +161,7 @@ func NewFlusher(o Options) *Flusher {
 		roots := checkpoints.roots
 		f.reclaimer.roots = roots
 		f.publisher = &publisher{
-			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, reclaim: f.reclaimer.reclaim, kick: f.Kick, pace: f.pace,
+			replicas: f.replicas, uploads: f.uploads, roots: roots, checkpoints: checkpoints, jobs: f.jobs, pace: f.pace,
 			backups: &backupWriter{store: o.Store, claim: &f.claim, roots: roots, checkpoints: checkpoints, log: o.Logger, kick: f.Kick},
 		}
 	}
@@ -177,12 +179,12 @@ func NewFlusher(o Options) *Flusher {
 	}
 	f.sweeper = &sweeper{
 		store: o.Store, manifest: o.Manifest, reader: o.Reader, replicas: f.replicas, scanEvery: o.ScanEvery, count: &f.count, inspector: f.inspector,
-		reclaim: f.reclaimer.reclaim,
-		proceed: f.sweepTurn.proceed, kick: f.Kick, puts: &f.uploads.puts, deletes: storeBackoff{log: o.Logger}, violations: o.Violations,
+		proceed: f.sweepTurn.proceed, reclaim: f.reclaimer.reclaim, kick: f.Kick, puts: &f.uploads.puts, deletes: storeBackoff{log: o.Logger},
+		violations: o.Violations,
 	}
 	f.scrubber = &scrubber{
 		store: o.Store, requests: &f.scrubs, replicas: f.replicas, uploads: f.uploads, checkpoints: checkpoints, backups: f.backups,
-		tasks: f.tasks, digests: o.ScrubDigests, pace: f.pace, reclaim: f.reclaimer.reclaim,
+		tasks: f.tasks, digests: o.ScrubDigests, reclaim: f.reclaimer.reclaim,
 	}
 	return f
 }
@@ -216,11 +218,12 @@ func (f *Flusher) Kick() {
 // Retry ends all backoffs. Call it when the object store or a quorum has probably recovered. It never blocks.
 func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 
-// Run runs the jobs until ctx is done. It returns after the current step has finished.
+// Run runs the jobs until ctx is done. It returns after their current steps have finished.
 func (f *Flusher) Run(ctx context.Context) {
+	f.jobs.mu.lock()
+	defer f.jobs.mu.unlock()
 	f.sweeper.scanAt = time.Now().Add(f.options.ScanEvery)
-	defer f.tasks.abandon()
-	defer f.inspector.abandon()
+	defer f.abandon()
 	var evicting sync.WaitGroup
 	defer evicting.Wait()
 	evicting.Go(func() { f.evictor.run(ctx) })
@@ -229,7 +232,6 @@ func (f *Flusher) Run(ctx context.Context) {
 		f.replicas.refresh()
 		if r := f.replicas.nextToSettle(began); r != nil {
 			r.settle(ctx) // only one group, because each may wait for a stalled log
-			f.Kick()
 		}
 		f.reclaimer.reclaim(ctx)
 		if f.publisher != nil {
@@ -243,6 +245,16 @@ func (f *Flusher) Run(ctx context.Context) {
 		f.sweepTurn.run(ctx, f.sweeper)
 		f.inspector.inspect(ctx)
 		f.wait(ctx, began)
+	}
+}
+
+// abandon waits for the jobs and tasks after Run's context is done.
+func (f *Flusher) abandon() {
+	f.jobs.unlocked(f.jobs.running.Wait)
+	f.inspector.abandon()
+	f.tasks.abandon()
+	for _, r := range f.replicas.all {
+		r.storing = newMutex() // an abandoned compaction may hold it
 	}
 }
 
@@ -261,13 +273,19 @@ func (f *Flusher) advanceTask(ctx context.Context) {
 func (f *Flusher) wait(ctx context.Context, began time.Time) {
 	timer := time.NewTimer(time.Until(f.nextTimer(began)))
 	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-f.options.Budget.Wake():
-	case <-f.kick:
-	case <-f.retry:
+	retry := false
+	f.jobs.unlocked(func() {
+		select {
+		case <-ctx.Done():
+		case <-f.options.Budget.Wake():
+		case <-f.kick:
+		case <-f.retry:
+			retry = true
+		case <-timer.C:
+		}
+	})
+	if retry {
 		f.endPauses()
-	case <-timer.C:
 	}
 }
 

@@ -8,9 +8,8 @@ import (
 	"ursula/core/stream"
 )
 
-// Group is the Flusher's view of a group's replica on this node. Its methods are called from the Flusher's goroutine,
-// one at a time, except that Evict may be called at any time. Methods without a context must not wait for disk, network
-// or a proposal.
+// Group is the Flusher's view of a group's replica on this node. Its methods may be called concurrently, but Commit
+// only one at a time. Methods without a context must not wait for disk, network or a proposal.
 type Group interface {
 	ID() uint32
 	// Leads reports whether this replica may propose. It is only a hint: Commit and Sweep check the leadership

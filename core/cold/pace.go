@@ -15,7 +15,7 @@ const (
 	memoryDivisor = 8
 )
 
-// pace paces the Flusher's jobs. They wait for each other, so all have the urgency of the most urgent one.
+// pace paces the Flusher's jobs. They can wait for each other, so all have the urgency of the most urgent one.
 type pace struct {
 	pacer  *pacer.Pacer
 	budget *Budget
@@ -37,8 +37,15 @@ func (p *pace) update(unflushed, grown int64, groups []*replica) {
 	p.flushed.Store(grown - unflushed)
 	var next *time.Time
 	for _, r := range groups {
-		if r.published != nil && (next == nil || r.published.due.Before(*next)) {
-			next = new(r.published.due)
+		if r.published == nil {
+			continue
+		}
+		due := r.published.due
+		if r.publishing != nil {
+			due = earlier(due, r.publishing.due)
+		}
+		if next == nil || due.Before(*next) {
+			next = &due
 		}
 	}
 	p.deadline.Store(next)

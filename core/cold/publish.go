@@ -7,6 +7,9 @@ import (
 	"ursula/core/base/pacer"
 )
 
+// maxPublishing is the most groups whose checkpoints or backups a node writes at a time. Each buffers a part of a table.
+const maxPublishing = 4
+
 // publisher schedules the checkpoints and backups of the groups that this node leads.
 type publisher struct {
 	replicas    *replicaSet
@@ -14,62 +17,80 @@ type publisher struct {
 	roots       *rootClaimer
 	checkpoints *checkpointer
 	backups     *backupWriter
-	reclaim     func(context.Context)
-	kick        func()
+	jobs        *jobRunner
 	pace        *pace
+	running     int // number of jobs
 	first       int // index of the group at which the next round starts
 }
 
-// publish writes the checkpoints and backups that are due, in one round over all groups. If its turn ends first (see
-// turnTime), the next round begins with the first group that it has skipped.
+// publishing is a job that writes a group's checkpoint, and takes the next steps of its backups.
+type publishing struct {
+	cancel func()
+	due    time.Time // when its checkpoint had to start at the latest
+	long   bool      // see checkpointer.admitLong
+}
+
+// publish claims roots, and starts the checkpoints and backups that are due, in one round over all groups.
 //
-// A failed upload may pause all uploads, and the round then skips the remaining groups. If every round began with the
-// same group, and the store failed often, the last groups might never get a checkpoint. So the next round begins with
-// the group that failed. If that group was already the first, the next round begins with the one after it, so that one
-// failing group cannot block all others.
+// The next round begins after the last group that got a job or failed its claim. Otherwise the last groups might never
+// get a checkpoint, if the first ones took all jobs, or paused all uploads by failing.
 func (p *publisher) publish(ctx context.Context) {
-	first, began, over := p.first, time.Now(), false
+	first, began := p.first, time.Now()
 	for i := range p.replicas.all {
 		r := p.replicas.all[(first+i)%len(p.replicas.all)]
+		if r.publishing != nil {
+			if !r.inClaimedTerm() {
+				r.publishing.cancel()
+			}
+			continue
+		}
 		now, term := time.Now(), r.Term()
 		if r.published != nil && r.published.term != term {
 			r.published = nil
 		}
-		if term == 0 || over || ctx.Err() != nil || p.uploads.putsBlocked(r, now) || r.backoff.Closed(now) || r.compactionPending {
+		if term == 0 || ctx.Err() != nil || p.uploads.putsBlocked(r, now) || r.backoff.Closed(now) {
 			continue
 		}
-		over = now.Sub(began) >= turnTime
-		if over {
-			p.first = (first + i) % len(p.replicas.all)
-			p.kick()
-			continue
-		}
-		stored := p.uploads.stored
-		p.publishGroup(ctx, r, term)
-		if p.uploads.puts.Paused(time.Now()) {
-			p.first = (first + max(i, 1)) % len(p.replicas.all)
-		}
-		if p.uploads.stored != stored && time.Since(began) < turnTime {
-			p.reclaim(ctx) // appends may have filled memory during the uploads
+		if r.published == nil && now.Sub(began) >= turnTime {
+			p.jobs.kick()
+		} else if !p.roots.tryClaim(ctx, r, term) || p.start(ctx, r) {
+			p.first = (first + i + 1) % len(p.replicas.all)
 		}
 	}
 }
 
-// publishGroup writes a group's checkpoint if that is due, and then takes the next steps of its backups. In the other
-// order, a backup that keeps failing would stop the checkpoints.
-func (p *publisher) publishGroup(ctx context.Context, r *replica, term uint64) {
-	if !p.roots.tryClaim(ctx, r, term) {
-		return
+// start starts a group's job if it has work and the node has room for it, and reports whether it did.
+//
+// The job writes the checkpoint if that is due, and then takes the next steps of the backups. In the other order, a backup
+// that keeps failing would stop the checkpoints.
+func (p *publisher) start(ctx context.Context, r *replica) bool {
+	due := !time.Now().Before(p.pace.start(r)) || r.Urgent() || r.published.postponed && p.checkpoints.long == 0
+	if p.running == maxPublishing || !due && !p.backups.due(r) {
+		return false
 	}
-	if !time.Now().Before(p.pace.start(r)) || r.Urgent() {
-		p.checkpoint(ctx, r)
-	}
-	if now := time.Now(); r.canPublish(now) && !p.uploads.putsBlocked(r, now) && !r.notes.Paused(now) {
-		p.backups.backUp(ctx, r)
-	}
+	ctx, cancel := context.WithCancel(ctx)
+	job := &publishing{cancel: cancel, due: r.published.due}
+	r.publishing = job
+	p.running++
+	p.jobs.start(func() {
+		defer cancel()
+		if due {
+			p.checkpoint(ctx, r)
+		}
+		job.due = time.Time{}
+		if now := time.Now(); r.canPublish(now) && !p.uploads.putsBlocked(r, now) && p.backups.due(r) {
+			p.backups.backUp(ctx, r)
+		}
+		if job.long {
+			p.checkpoints.long--
+		}
+		r.publishing = nil
+		p.running--
+	})
+	return true
 }
 
-// checkpoint writes a group's checkpoint as a job, which is paced unless the checkpoint is urgent.
+// checkpoint writes a group's checkpoint, which is paced unless the checkpoint is urgent.
 func (p *publisher) checkpoint(ctx context.Context, r *replica) {
 	if now := time.Now(); !r.published.staggered && now.Before(r.published.due) && !now.Before(p.pace.start(r)) {
 		r.published.staggered = true
@@ -86,10 +107,10 @@ func (p *publisher) checkpoint(ctx context.Context, r *replica) {
 }
 
 // nextDue returns when the next checkpoint is due, or the zero time if there is none. It ignores groups that cannot
-// write a checkpoint now (see replica.canPublish).
+// write a checkpoint now (see replica.canPublish). The end of a job wakes the flusher.
 func (p *publisher) nextDue(now time.Time) (next time.Time) {
 	for _, r := range p.replicas.all {
-		if r.canPublish(now) && !p.uploads.putsBlocked(r, now) {
+		if p.running < maxPublishing && r.publishing == nil && r.canPublish(now) && !p.uploads.putsBlocked(r, now) {
 			next = earlier(next, p.pace.start(r))
 		}
 	}

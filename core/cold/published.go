@@ -64,8 +64,12 @@ type published struct {
 	periodic  bool      // due is an interval after the last checkpoint, so the next one may start early (see pace.start)
 	staggered bool      // a checkpoint has started early
 	failures  int       // checkpoints that have failed in a row
+	postponed bool      // the last checkpoint has left out a rewrite, which is due once the node has no long job
 
-	unproposed []string             // keys of table and metadata objects uploaded since advance; never proposed to Raft
+	begun          int // number of checkpoints that have begun
+	done, doneFull int // the value of begun for the last one that succeeded, and for the last such one with all entries
+
+	unproposed []string             // keys of table and metadata objects of the running checkpoint; never proposed to Raft
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
 	kept       keptObjects          // those that were due, and that a backup keeps
 
@@ -79,18 +83,35 @@ func (p *published) retry() {
 	p.due, p.periodic = earlier(p.due, time.Now().Add(pause)), false
 }
 
+// checkpointPoll is how often a checkpoint checks whether it may start: after a split, or while the node has too many
+// long jobs.
+const checkpointPoll = time.Second
+
+// poll makes the next checkpoint due soon. Call it when a checkpoint has to wait.
+func (p *published) poll() { p.due, p.periodic = time.Now().Add(checkpointPoll), false }
+
+// abandon is like retry, for a checkpoint that has not tried to write its root. No root names its tables, so they may be
+// deleted at the given time.
+func (p *published) abandon(deleteAt time.Time) {
+	for _, key := range p.unproposed {
+		p.release(key, deleteAt)
+	}
+	p.unproposed = nil
+	p.retry()
+}
+
 // advance records that a new root was written from cut, a frozen view of the group's state. It also schedules these
 // objects for deletion at the time deleteAt:
-//   - the objects that the cut lists as garbage;
-//   - the objects that hold the tables or metadata entries of the previous root, or of a failed checkpoint.
+//   - the given garbage, which the cut must list;
+//   - the objects that hold the tables or metadata entries of the previous root, or that the checkpoint has replaced.
 //
 // One object can hold both a table and stream bytes, and a new root can reuse older tables. So advance skips any of
 // these objects that the new root or a stream in the cut still needs.
-func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.Time) {
+func (p *published) advance(root manifest.Root, cut *stream.Cut, garbage []uint64, deleteAt time.Time) {
 	old := p.root.Keys()
 	p.root, p.metadata, p.base, p.current = root, cut.MetadataVersion(), cut.Next(), true
 	named := root.Keys()
-	for _, object := range cut.Garbage() {
+	for _, object := range garbage {
 		old = append(old, coldobject.Of(root.Group, object).Key())
 	}
 	for _, key := range append(old, p.unproposed...) {
@@ -107,14 +128,14 @@ func (p *published) advance(root manifest.Root, cut *stream.Cut, deleteAt time.T
 	}
 }
 
-// releaseGarbage schedules the deletion of the objects that the cut lists as garbage.
+// releaseGarbage schedules the deletion of the given garbage, which the cut must list.
 //
 // Call it instead of advance when a checkpoint finds that no stream has changed, and so writes no new root. The stored
 // root then describes the same streams as the cut, so none of the root's streams has bytes in a garbage object. But such
 // an object may still hold one of the root's tables. releaseGarbage skips those objects.
-func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
+func (p *published) releaseGarbage(garbage []uint64, deleteAt time.Time) {
 	named := p.root.Keys()
-	for _, object := range cut.Garbage() {
+	for _, object := range garbage {
 		if key := coldobject.Of(p.root.Group, object).Key(); !slices.Contains(named, key) {
 			p.release(key, deleteAt)
 		}
@@ -123,10 +144,10 @@ func (p *published) releaseGarbage(cut *stream.Cut, deleteAt time.Time) {
 
 // orphan schedules the deletion of an object that looks like an orphan, because the group's state does not know it.
 //
-// It does nothing if the object holds the root's tables or metadata entries. An object without stream bytes is never
-// committed through Raft, so the state does not know it even while the root needs it.
+// It does nothing if the object holds tables or metadata entries of the root, or of the running checkpoint. An object
+// without stream bytes is never committed through Raft, so the state does not know it even while a root needs it.
 func (p *published) orphan(key string, deleteAt time.Time) {
-	if !slices.Contains(p.root.Keys(), key) {
+	if !slices.Contains(p.root.Keys(), key) && !slices.Contains(p.unproposed, key) {
 		p.release(key, deleteAt)
 	}
 }

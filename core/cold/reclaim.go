@@ -24,20 +24,42 @@ type reclaimer struct {
 	roots    *rootClaimer // nil without a manifest
 	trace    traceFunc
 	pace     *pace
+	jobs     *jobRunner
 	stalled  backoff.Cooldown // backs off while memory is over a watermark and nothing can be flushed
+
+	flushes  int   // that are running
+	flushing int64 // their stream bytes, which count as freed when the reclaimer decides on another flush
 }
 
-// reclaim evicts and flushes until memory is below the watermarks, no progress is possible, or its turn is over (see
-// turnTime). Before it returns, it tells the Budget after how many more appended bytes to wake the flusher again.
-func (c *reclaimer) reclaim(ctx context.Context) {
-	for began := time.Now(); ctx.Err() == nil; {
+// maxFlushes is the most groups that a node flushes at a time. Their uploads share memory (see uploader.share).
+const maxFlushes = 8
+
+// mayBegin reports whether another flush may begin. A store without a manifest gets one at a time, because it is on the
+// members' own disks.
+func (c *reclaimer) mayBegin() bool {
+	return c.flushes == 0 || c.roots != nil && c.flushes < maxFlushes
+}
+
+// reclaim evicts, and starts flushes, until those will bring memory below the watermarks, no other flush can start, or
+// its turn is over (see turnTime). Before it returns, it tells the Budget after how many more appended bytes to wake the
+// flusher again.
+func (c *reclaimer) reclaim(ctx context.Context) { c.continueTurn(ctx, time.Now()) }
+
+// continueTurn is reclaim for a turn that began at the given time. Each flush calls it when it ends, because Flusher.Run
+// may be waiting for a deletion.
+func (c *reclaimer) continueTurn(ctx context.Context, began time.Time) {
+	for ctx.Err() == nil {
 		grown := c.budget.grown.Load() // read before memory is measured, so that the alarm set below misses no append
 		c.evictor.free(Group.Evict)
-		unflushed, fullest := c.pickGroup()
+		unflushed, fullest, busy := c.pickGroup()
 		c.pace.update(unflushed, grown, c.replicas.all)
 		if !c.overWatermark(unflushed) && !c.fillsObject(fullest) {
 			c.budget.alarmAt(grown + c.headroom(unflushed))
 			c.stalled.Succeed()
+			return
+		}
+		if fullest == nil && busy || !c.mayBegin() { // the end of a job wakes the flusher
+			c.budget.alarmAt(grown + c.budget.targets().Flush/64 + 1)
 			return
 		}
 		if fullest == nil || c.uploads.putsBlocked(fullest, time.Now()) {
@@ -52,7 +74,7 @@ func (c *reclaimer) reclaim(ctx context.Context) {
 			c.budget.alarmAt(grown) // at once
 			return
 		}
-		c.flush(ctx, fullest)
+		c.flush(ctx, fullest, func() { c.continueTurn(ctx, began) })
 	}
 }
 
@@ -81,7 +103,7 @@ func (c *reclaimer) backOff() {
 // overWatermark reports whether a flush is needed: too many bytes are unflushed, or eviction did not free enough
 // memory.
 func (c *reclaimer) overWatermark(unflushed int64) bool {
-	return unflushed > c.budget.targets().Flush || c.budget.Hot() > c.budget.targets().Evict
+	return unflushed-c.flushing > c.budget.targets().Flush || c.budget.Hot()-c.flushing > c.budget.targets().Evict
 }
 
 // fillsObject reports whether a group has enough unflushed bytes to fill an object. Such a group is flushed even if
@@ -95,7 +117,7 @@ func (c *reclaimer) fillsObject(r *replica) bool {
 // node's total of unflushed bytes.
 func (c *reclaimer) headroom(unflushed int64) int64 {
 	watermarks := c.budget.targets()
-	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + 1
+	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + c.flushing + 1
 	if c.roots != nil {
 		headroom = min(headroom, c.uploads.objectBytes) // by then, one group may have enough bytes for a whole object
 	}
@@ -110,21 +132,25 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 // store has a manifest, a group also qualifies if its unflushed bytes fill an object.
 //
 // So pickGroup may find no group even if the total is above the flush watermark. Most unflushed bytes are then in
-// groups that this node cannot flush, for example because other nodes lead them.
-func (c *reclaimer) pickGroup() (int64, *replica) {
-	now, total := time.Now(), int64(0)
-	most, fullest := c.budget.targets().Flush/int64(4*max(len(c.replicas.all), 1)), (*replica)(nil)
+// groups that this node cannot flush, for example because other nodes lead them. busy reports whether it has
+// skipped a group only because another job is using it.
+func (c *reclaimer) pickGroup() (total int64, fullest *replica, busy bool) {
+	now, most := time.Now(), c.budget.targets().Flush/int64(4*max(len(c.replicas.all), 1))
 	if c.roots != nil {
 		most = min(most, c.uploads.objectBytes-1)
 	}
 	for _, r := range c.replicas.all {
 		n := r.Unflushed()
 		total += n
-		if n > most && r.Leads() && !r.backoff.Closed(now) && !r.puts.Paused(now) && !r.compactionPending {
+		switch {
+		case n <= most || !r.Leads() || r.backoff.Closed(now) || r.puts.Paused(now):
+		case r.storing.held() || r.awaitsClaim():
+			busy = true
+		default:
 			most, fullest = n, r
 		}
 	}
-	return total, fullest
+	return total, fullest, busy
 }
 
 // objectsToFlush returns how many objects a group's next flush has: as many as the group fills and may upload at a time.
@@ -136,21 +162,21 @@ func (c *reclaimer) objectsToFlush(r *replica) int64 {
 	return max(min(r.Unflushed()/c.uploads.objectBytes, c.uploads.concurrency(r)), 1)
 }
 
-// flush uploads and commits some of a group's unflushed bytes.
-func (c *reclaimer) flush(ctx context.Context, r *replica) {
-	if !c.mayFlush(ctx, r) {
+// flush starts a job that uploads and commits some of a group's unflushed bytes, and then calls next.
+func (c *reclaimer) flush(ctx context.Context, r *replica, next func()) {
+	if !c.mayFlush(ctx, r) || !r.storing.tryLock() {
 		return
 	}
 	objects := c.objectsToFlush(r)
 	chunks := r.Candidates(objects * c.uploads.objectBytes)
 	if len(chunks) == 0 {
+		r.storing.unlock()
 		r.commitFailed(errNoCandidates)
 		return
 	}
 	ctx, end := c.trace(ctx, r.ID())
-	defer end()
 	ctx, job := c.pace.begin(ctx, pacer.Flush, min(r.Unflushed(), objects*c.uploads.objectBytes))
-	defer job.End()
+	size := sizeOfChunks(chunks)
 	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction later reads an object's chunks in name order
 	var drafts []draft
 	for ; len(chunks) > 0; objects-- {
@@ -161,7 +187,16 @@ func (c *reclaimer) flush(ctx context.Context, r *replica) {
 		}
 		drafts = append(drafts, d)
 	}
-	_ = c.uploads.storeObjects(ctx, r, drafts...) // storeObjects handles errors; reclaim retries
+	uploads := c.uploads.begin(ctx, r.ID(), drafts)
+	c.flushes, c.flushing = c.flushes+1, c.flushing+size
+	c.jobs.start(func() {
+		_ = c.uploads.await(ctx, r, uploads) // await handles errors; reclaim retries
+		c.flushes, c.flushing = c.flushes-1, c.flushing-size
+		r.storing.unlock()
+		job.End()
+		end()
+		next()
+	})
 }
 
 // mayFlush reports whether this node may upload objects for a group. With a manifest, the node must first claim the

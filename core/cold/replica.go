@@ -14,21 +14,27 @@ import (
 )
 
 // replica is what a Flusher remembers about one group for its background jobs: flushes, checkpoints, compactions,
-// sweeps and scrubs. Only the goroutine of Flusher.Run uses it.
+// sweeps and scrubs. The lock of its jobRunner protects it.
 type replica struct {
 	Group
 	log   *slog.Logger
 	count *FlushStats
 	gate  *deletion.Gate
+	jobs  *jobRunner
 
-	backoff           groupBackoff     // pauses the group's jobs after a failed proposal
-	notes             backoff.Cooldown // pauses the steps of backups after a refused note
-	puts              backoff.Cooldown // pauses the group's uploads after a failed one
-	failedPuts        int              // uploads that have failed in a row
-	published         *published       // nil unless this node has claimed the group's root (see rootClaimer)
-	lastClaim         *published       // the previous value of published, from a failed write until the next claim
-	compactionPending bool             // a compaction has allocated an object number, but not committed that object yet
-	rewriteTables     bool             // the next checkpoint must rewrite all stream entries, e.g. to drop deleted bytes
+	// storing is held from the choice of an object's ranges and number until its commit. The state accepts objects only
+	// in the order of their numbers, and each unflushed byte only once. Flusher.Run never waits for this lock.
+	storing mutex
+	// publishing is the job that writes a checkpoint or a backup, or nil. While it runs, only it changes r.published.
+	publishing *publishing
+
+	backoff       groupBackoff     // pauses the group's jobs after a failed proposal
+	notes         backoff.Cooldown // pauses the steps of backups after a refused note
+	puts          backoff.Cooldown // pauses the group's uploads after a failed one
+	failedPuts    int              // uploads that have failed in a row
+	published     *published       // nil unless this node has claimed the group's root (see rootClaimer)
+	lastClaim     *published       // the previous value of published, from a failed write until the next claim
+	rewriteTables bool             // a checkpoint must soon rewrite all stream entries, e.g. to drop deleted bytes
 
 	sweep      sweepState
 	inspection inspectionState
@@ -37,12 +43,25 @@ type replica struct {
 	scrubbed   uint64 // request number (see Flusher.Scrub) of the last completed scrub
 }
 
-func newReplica(g Group, o *Options, count *FlushStats) *replica {
+func newReplica(g Group, o *Options, count *FlushStats, jobs *jobRunner) *replica {
 	return &replica{
 		Group: g, log: o.Logger, count: count, gate: deletion.NewGate(o.Store, g, o.Manifest != nil),
-		sweep: sweepState{moved: make(map[uint64]time.Time)},
+		jobs: jobs, storing: newMutex(), sweep: sweepState{moved: make(map[uint64]time.Time)},
 	}
 }
+
+// endStoring releases r.storing, and wakes Flusher.Run, which may have skipped the group.
+func (r *replica) endStoring() {
+	r.storing.unlock()
+	r.jobs.kick()
+}
+
+// inClaimedTerm reports whether this node still leads in the term for which it has claimed the group's root. If so, all
+// object numbers that were drawn since the claim belong to that term.
+func (r *replica) inClaimedTerm() bool { return r.published != nil && r.published.term == r.Term() }
+
+// awaitsClaim reports whether the group's root cannot be claimed yet, because a job still uses the former claim.
+func (r *replica) awaitsClaim() bool { return r.publishing != nil && !r.inClaimedTerm() }
 
 // commitFailed records that a command for the group could not be built or committed. It starts or extends the backoff
 // that pauses the group's background jobs.
@@ -70,24 +89,21 @@ func (r *replica) putFailed(ctx context.Context, all *storeBackoff, op string, e
 	}
 }
 
-// canPublish reports whether this node can write a checkpoint of the group now. All of these must hold:
-//   - the node has claimed the group's root;
-//   - the group is not paused after a failure (see groupBackoff);
-//   - no compaction of the group is waiting to commit its object.
-func (r *replica) canPublish(now time.Time) bool {
-	return r.published != nil && !r.backoff.Closed(now) && !r.compactionPending
-}
+// canPublish reports whether this node has claimed the group's root, and the group is not paused after a failure (see
+// groupBackoff).
+func (r *replica) canPublish(now time.Time) bool { return r.published != nil && !r.backoff.Closed(now) }
 
 // replicaSet holds the groups of a Flusher. Any goroutine may call the methods named add, remove and known.
 type replicaSet struct {
 	options *Options
 	count   *FlushStats
+	jobs    *jobRunner
 
 	mu     sync.Mutex
 	groups map[uint32]Group
 	dirty  bool // the map has changed since the last call of refresh
 
-	all []*replica // sorted by ID, as of the last refresh; belongs to the goroutine of Flusher.Run
+	all []*replica // sorted by ID, as of the last refresh; protected by the lock of jobs
 }
 
 func (s *replicaSet) add(g Group) {
@@ -126,9 +142,15 @@ func (s *replicaSet) refresh() {
 	for _, r := range s.all {
 		old[r.Group] = r
 	}
-	s.all = s.all[:0:0]
+	former := s.all
+	s.all = nil
 	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
 		g := s.groups[id]
-		s.all = append(s.all, cmp.Or(old[g], newReplica(g, s.options, s.count)))
+		s.all = append(s.all, cmp.Or(old[g], newReplica(g, s.options, s.count, s.jobs)))
+	}
+	for _, r := range former {
+		if r.publishing != nil && s.groups[r.ID()] != r.Group {
+			r.publishing.cancel()
+		}
 	}
 }

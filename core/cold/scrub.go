@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
 	"ursula/core/stream"
@@ -31,7 +30,6 @@ type scrubber struct {
 	tasks       *taskRunner
 	digests     func(ctx context.Context, group uint32, left func(stream.Name)) error // see Options.ScrubDigests
 	reclaim     func(context.Context)
-	pace        *pace
 }
 
 // scrub holds the progress of one group's scrub, which runs on the group's leader. A scrub removes deleted bytes from
@@ -55,8 +53,6 @@ type scrub struct {
 // scrubStep runs one step of a scrub. If the step is complete, ok is true, and next is the following step, or nil after
 // the last one. If ok is false, the same step is run again later.
 type scrubStep func(ctx context.Context, r *replica) (next scrubStep, ok bool)
-
-var errNotPublished = errors.New("the checkpoint was not written; see the node's log")
 
 // scrub advances the scrubs of all groups as far as possible without waiting.
 func (sc *scrubber) scrub(ctx context.Context) {
@@ -123,8 +119,6 @@ func (sc *scrubber) busy(r *replica) string {
 		return "the store is failing"
 	case r.backoff.Closed(now):
 		return "the group is not accepting proposals"
-	case r.compactionPending:
-		return "a compaction is under way"
 	}
 	return ""
 }
@@ -132,7 +126,7 @@ func (sc *scrubber) busy(r *replica) string {
 // beginScrub is the scrub step that follows scrubDigests. It writes a checkpoint with all stream entries in one new
 // table, because the tables of earlier checkpoints may still have the entries of deleted streams. It also schedules a
 // search for deleted bytes in all of the group's objects.
-func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool) {
+func (sc *scrubber) beginScrub(_ context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
@@ -144,16 +138,36 @@ func (sc *scrubber) beginScrub(ctx context.Context, r *replica) (scrubStep, bool
 	if err != nil {
 		return r.scrub.fail(err)
 	}
-	if sc.checkpoints != nil {
-		ctx, job := sc.pace.begin(ctx, pacer.Scrub, r.Unflushed())
-		defer job.End()
-		r.rewriteTables = true
-		if !sc.checkpoints.checkpoint(ctx, r) {
-			return r.scrub.fail(errNotPublished)
-		}
+	return sc.awaitCheckpoint(r, true, func(context.Context, *replica) (scrubStep, bool) {
+		r.examineAll()
+		return sc.awaitCopies, true
+	}), true
+}
+
+// awaitCheckpoint returns a step that makes a checkpoint due, with all entries if full is set. It goes on to next when
+// such a checkpoint has begun after this call, and succeeded.
+func (sc *scrubber) awaitCheckpoint(r *replica, full bool, next scrubStep) scrubStep {
+	if sc.checkpoints == nil {
+		return next
 	}
-	r.examineAll()
-	return sc.awaitCopies, true
+	p, before := r.published, r.published.begun
+	return func(context.Context, *replica) (scrubStep, bool) {
+		if p.doneFull > before || !full && p.done > before {
+			return next, true
+		}
+		r.rewriteTables = r.rewriteTables || full
+		if r.publishing == nil && !(full && p.postponed) {
+			due := time.Now()
+			if p.begun > before {
+				due = due.Add(scrubPause)
+			}
+			p.due, p.periodic = earlier(p.due, due), false
+		}
+		if p.begun > before && p.done < p.begun && r.publishing == nil {
+			return r.scrub.wait(cmp.Or(sc.busy(r), "the checkpoint was not written; see the node's log"))
+		}
+		return r.scrub.wait(cmp.Or(sc.busy(r), "writing a checkpoint"))
+	}
 }
 
 // awaitCopies is the scrub step that waits for compaction to empty the stale objects, which hold deleted bytes. An
@@ -172,7 +186,7 @@ func (sc *scrubber) awaitCopies(_ context.Context, r *replica) (scrubStep, bool)
 // releaseCopied is the scrub step that prepares the deletion of the stale objects, after compaction has copied their
 // live bytes elsewhere. The latest checkpoint still references those objects, which blocks their deletion. So this step
 // writes a new checkpoint. It also schedules a scan for orphans (uploads that were never committed).
-func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, bool) {
+func (sc *scrubber) releaseCopied(_ context.Context, r *replica) (scrubStep, bool) {
 	if why := sc.busy(r); why != "" {
 		return r.scrub.wait(why)
 	}
@@ -182,11 +196,10 @@ func (sc *scrubber) releaseCopied(ctx context.Context, r *replica) (scrubStep, b
 	state := r.Freeze()
 	r.scrub.report.describeObjects(state, r.compaction.examination.marks.Unreadable)
 	state.Release()
-	if sc.checkpoints != nil && !sc.checkpoints.checkpoint(ctx, r) {
-		return r.scrub.fail(errNotPublished)
-	}
-	r.sweep.scanned, r.inspection.wanted, r.scrub.inspections = false, true, r.inspection.begun
-	return sc.shortenGrace, true
+	return sc.awaitCheckpoint(r, false, func(context.Context, *replica) (scrubStep, bool) {
+		r.sweep.scanned, r.inspection.wanted, r.scrub.inspections = false, true, r.inspection.begun
+		return sc.shortenGrace, true
+	}), true
 }
 
 // shortenGrace is the scrub step that shortens the grace period of all unreferenced objects, so that they may be

@@ -120,8 +120,8 @@ func (s *sweeper) nextDue(now time.Time) time.Time {
 func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	collected := s.collect(ctx, r)
 	// With a manifest, scan needs r.published, which is non-nil only while this node holds its claim on the group's
-	// root (see rootClaimer). The caller has checked r.published, but it may be nil by now: collect runs flushes
-	// between its deletions, and this node may give up the claim if a flush fails.
+	// root (see rootClaimer). The caller has checked r.published, but it may be nil by now: other jobs run
+	// during deletions, and this node may give up the claim if one fails.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
 		return collected
 	}
@@ -249,7 +249,7 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 		s.deletes.failed(ctx, "list", err)
 		return
 	}
-	if r.published != p { // a flush has failed meanwhile, and the claim on the root has ended
+	if r.published != p { // the claim on the root has ended meanwhile
 		return
 	}
 	for i, key := range shuffled(orphans) {
@@ -281,22 +281,25 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 	}
 	// Backups may keep a long list of garbage, which isOrphan would search for each of its objects.
 	garbage, flushed := sortedGarbage(r), time.Now()
-	for _, prefix := range prefixes {
-		for object, err := range s.store.List(ctx, prefix) {
-			if err != nil {
-				return nil, err
-			}
-			if id, ok := coldobject.ParseAnyKey(object.Key); ok && !hasObject(garbage, id.Object) && r.isOrphan(id.Object) {
-				invariants.Mark("cold: a scan finds an orphan")
-				keys = append(keys, object.Key)
-			}
-			if time.Since(flushed) >= turnTime { // appends must not fill memory during the hundred pages of a large group
-				s.reclaim(ctx)
-				flushed = time.Now()
+	err = r.jobs.call(func() error {
+		for _, prefix := range prefixes {
+			for object, err := range s.store.List(ctx, prefix) {
+				if err != nil {
+					return err
+				}
+				if id, ok := coldobject.ParseAnyKey(object.Key); ok && !hasObject(garbage, id.Object) && r.isOrphan(id.Object) {
+					invariants.Mark("cold: a scan finds an orphan")
+					keys = append(keys, object.Key)
+				}
+				if time.Since(flushed) >= turnTime { // appends must not fill memory during the hundred pages of a large group
+					r.jobs.locked(func() { s.reclaim(ctx) })
+					flushed = time.Now()
+				}
 			}
 		}
-	}
-	return keys, nil
+		return nil
+	})
+	return keys, err
 }
 
 func sortedGarbage(r *replica) []uint64 { return slices.Sorted(slices.Values(r.Garbage())) }
@@ -308,7 +311,7 @@ func hasObject(sorted []uint64, object uint64) bool {
 
 // remove deletes an unreferenced object and reports whether that succeeded.
 func (s *sweeper) remove(ctx context.Context, r *replica, key string) bool {
-	switch err := r.gate.Delete(ctx, key); {
+	switch err := r.jobs.call(func() error { return r.gate.Delete(ctx, key) }); {
 	case errors.Is(err, deletion.ErrKept):
 		return false
 	case errors.Is(err, deletion.ErrNeeded):
@@ -337,6 +340,8 @@ func (s *sweeper) remove(ctx context.Context, r *replica, key string) bool {
 //   - The leader could not rule out a delayed commit, so the object would stay until the next term.
 //   - If the nodes keep objects on their own disks, a follower's copy would stay until the group's next flush. A
 //     follower deletes an unknown object only after the state has accepted that object number or a higher one.
+//
+// The caller must hold r.storing.
 func (r *replica) fence(ctx context.Context) error {
 	object := r.NextObject()
 	if err := r.Commit(ctx, stream.Flush{Object: object}); err != nil {

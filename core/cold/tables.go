@@ -3,8 +3,13 @@ package cold
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
+	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"ursula/core/base/backoff"
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
@@ -40,30 +45,108 @@ func keptTables(tables []manifest.Table) int {
 	return kept
 }
 
+// typicalRow is about how many bytes a table takes for a stream.
+const typicalRow = 140
+
+// partBytes returns the size at which a part of a table gets an object of its own.
+func (u *uploader) partBytes() uint64 { return uint64(max(u.objectBytes, manifest.BlockSize)) }
+
+// isLong reports whether reading or rewriting the tables is a long job (see maxLong).
+func (cp *checkpointer) isLong(tables []manifest.Table) bool {
+	var size uint64
+	for i := range tables {
+		size += tables[i].Size()
+	}
+	return size > cp.uploads.partBytes()
+}
+
+// maxStats is how many objects hasTables checks at a time. A large table has hundreds.
+const maxStats = 8
+
 // hasTables reports whether all objects that hold the root's tables exist. If one is missing, the next checkpoint
 // cannot build on these tables, and must write a full table.
 //
 // After any error other than objstore.ErrNotFound, hasTables assumes that the object exists. That is harmless, because
 // no checkpoint can be written anyway while the store is down.
-func (cp *checkpointer) hasTables(ctx context.Context, root *manifest.Root) bool {
-	for _, object := range tablesOf(root) {
-		key := coldobject.ID{Group: root.Group, Object: object}.Key()
-		objstore.Forget(cp.store, key) // a cache may remember an object that is gone
-		if _, err := cp.store.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
-			return false
+func (cp *checkpointer) hasTables(ctx context.Context, r *replica) bool {
+	objects := tablesOf(&r.published.root)
+	return r.jobs.call(func() error {
+		var stats errgroup.Group
+		stats.SetLimit(maxStats)
+		for _, object := range objects {
+			stats.Go(func() error {
+				key := coldobject.ID{Group: r.ID(), Object: object}.Key()
+				objstore.Forget(cp.store, key) // a cache may remember an object that is gone
+				if _, err := cp.store.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
+					return err
+				}
+				return nil
+			})
 		}
-	}
-	return true
+		return stats.Wait()
+	}) == nil
 }
 
-// storeCut uploads the unflushed bytes of a cut (an immutable view of the group's state) and a new table with the cut's
-// stream entries. It returns that table.
+// tableBuilder uploads a cut (an immutable view of the group's state): first its unflushed bytes, and then a table with
+// its stream entries.
+//
+// A small table goes into the last object with bytes, which saves a request. A larger one is detached from the bytes: those
+// are committed first, and each part of the table gets an object of its own. Such objects are never committed, so the group
+// can flush while they are written.
+type tableBuilder struct {
+	layout     layout
+	extents    map[stream.Name][]stream.Extent // of the cut's unflushed bytes
+	endStoring func()                          // releases replica.storing
+	first      uint64                          // the object for the first part; 0 unless the table is detached
+	writer     manifest.TableWriter
+	table      manifest.Table
+}
+
+// addBytes packs a cut's unflushed bytes into objects. The last ones may not be uploaded yet when it returns.
+func (t *tableBuilder) addBytes(ctx context.Context, cut *stream.Cut) (err error) {
+	t.extents = make(map[stream.Name][]stream.Extent)
+	cut.EachUnflushed(func(s stream.Changed) bool {
+		t.extents[s.Name], err = t.layout.add(ctx, &s)
+		return err == nil
+	})
+	return err
+}
+
+// detach commits the rest of the cut's bytes, and lets the group flush again. The table's first object is numbered before
+// that, so it divides the objects that the root needs from later ones (see deletion.Manifest.Endangered).
+func (t *tableBuilder) detach(ctx context.Context) error {
+	if t.first != 0 {
+		return nil
+	}
+	if err := t.layout.store(ctx); err != nil {
+		return err
+	}
+	t.first = t.layout.replica.NextObject()
+	t.endStoring()
+	return nil
+}
+
+// addEntries writes the table, and uploads all that is left.
 //
 // The argument named "merged" lists the older tables that the new one replaces. The new table combines their stream
 // entries with those of the cut. If both have an entry for a stream, the cut's entry wins.
-func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cut, merged []manifest.Table) (manifest.Table, error) {
-	t := tableBuilder{layout: layout{uploads: cp.uploads, replica: r}}
-	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), merged))
+func (t *tableBuilder) addEntries(ctx context.Context, cut *stream.Cut, merged []manifest.Table) error {
+	if err := t.layout.replica.jobs.call(func() error { return t.merge(ctx, cut, merged) }); err != nil {
+		return err
+	}
+	if t.first != 0 {
+		return t.storePart(ctx)
+	}
+	if blocks, size, part := t.writer.Finish(); size > 0 {
+		part.Place(t.layout.append(Chunk{Name: tableName, To: size, Parts: blocks}))
+		t.table = part
+	}
+	return t.layout.store(ctx)
+}
+
+// merge adds the entries for addEntries. It runs without the lock of the jobs.
+func (t *tableBuilder) merge(ctx context.Context, cut *stream.Cut, merged []manifest.Table) error {
+	next, stop := iter.Pull2(manifest.Rows(objstore.ReadOnce(ctx), t.layout.uploads.store, t.layout.replica.ID(), merged))
 	defer stop()
 	old, err, more := next()
 	// copyOld copies the entries that sort before the given name from the older tables into the new one. If the older
@@ -81,53 +164,66 @@ func (cp *checkpointer) storeCut(ctx context.Context, r *replica, cut *stream.Cu
 	}
 	var entry []byte
 	readErr := cut.Each(func(s stream.Changed) bool {
-		var extents []stream.Extent
 		copyOld(s.Name, false)
 		switch {
 		case err != nil:
 		case s.Gone:
 			err = t.add(ctx, string(s.Name), nil)
+		case t.extents[s.Name] == nil && s.HasUnflushed():
+			err = fmt.Errorf("the unflushed bytes of %s are in no object", s.Name)
 		default:
-			if extents, err = t.layout.add(ctx, &s); err == nil {
-				entry = s.Entry(entry[:0], extents)
-				err = t.add(ctx, string(s.Name), entry)
-			}
+			entry = s.Entry(entry[:0], t.extents[s.Name])
+			err = t.add(ctx, string(s.Name), entry)
 		}
 		return err == nil
 	})
 	copyOld("", readErr == nil)
-	if err != nil || readErr != nil {
-		return manifest.Table{}, errors.Join(err, readErr)
-	}
-	t.place(&t.layout)
-	return t.table, t.layout.store(ctx)
+	return errors.Join(err, readErr)
 }
 
-// tableBuilder writes one table of a checkpoint. It buffers the table's blocks. Whenever the buffer reaches the target
-// size of a cold object, it uploads these blocks as an object of their own. When the table is complete, the remaining
-// blocks go into the checkpoint's last object, together with any stream data that has not been uploaded yet.
-type tableBuilder struct {
-	layout layout
-	writer manifest.TableWriter
-	table  manifest.Table
-}
-
-func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) error {
+// add adds an entry, and uploads the buffered blocks if they fill an object. It runs without the lock of the jobs.
+func (t *tableBuilder) add(ctx context.Context, name string, entry []byte) (err error) {
 	pacer.From(ctx).Yield()
 	t.writer.Add(name, entry)
-	if int64(t.writer.Size()) < max(t.layout.uploads.objectBytes, manifest.BlockSize) {
-		return nil
+	if t.writer.Size() >= t.layout.uploads.partBytes() {
+		t.layout.replica.jobs.locked(func() {
+			if err = t.detach(ctx); err == nil {
+				err = t.storePart(ctx)
+			}
+		})
 	}
-	own := layout{uploads: t.layout.uploads, replica: t.layout.replica}
-	t.place(&own)
-	return own.store(ctx)
+	return err
 }
 
-// place adds the table's buffered blocks to the cold object that l is assembling, without uploading anything. It
-// records in t.table where the blocks will be in that object.
-func (t *tableBuilder) place(l *layout) {
-	if blocks, size, part := t.writer.Finish(); size > 0 {
-		part.Place(l.append(Chunk{Name: tableName, To: size, Parts: blocks}))
-		t.table.Blocks = append(t.table.Blocks, part.Blocks...)
+// partAttempts limits the uploads of one part of a table. Without retries, a store that fails one request in a hundred
+// would seldom get a table of hundreds of objects.
+const partAttempts = 4
+
+// storePart uploads the buffered blocks of a detached table as an object. Each attempt has a new number, because the
+// deletion of a failed upload may take effect late. So the first part, whose number is fixed, has only one.
+func (t *tableBuilder) storePart(ctx context.Context) error {
+	blocks, size, part := t.writer.Finish()
+	if size == 0 {
+		return nil
+	}
+	r, isFirst := t.layout.replica, len(t.table.Blocks) == 0
+	for attempt := 1; ; attempt++ {
+		object := t.first
+		if !isFirst {
+			object = r.NextObject()
+		}
+		err := t.layout.storeDrafts(ctx, draft{object, []Chunk{{Name: tableName, To: size, Parts: blocks}}})
+		if err == nil {
+			part.Place(object, 0)
+			t.table.Blocks = append(t.table.Blocks, part.Blocks...)
+			return nil
+		}
+		if isFirst || attempt == partAttempts || errors.Is(err, errTermEnded) {
+			return err
+		}
+		pause := time.Until(r.puts.Until)
+		if r.jobs.call(func() error { return backoff.Sleep(ctx, pause) }) != nil || ctx.Err() != nil {
+			return err
+		}
 	}
 }

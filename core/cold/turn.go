@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// turnTime is how long flushes, checkpoints or deletions go on before the other jobs get their turns. They share one
-// goroutine, and under load none of them may ever run out of work. A step that has begun is finished.
+// turnTime is how long flushes, claims of roots or deletions go on before the other jobs get their turns. Under load,
+// flushes and deletions may never run out of work. A step that has begun is finished.
 const turnTime = time.Second
 
 // sweepTurn limits the sweeper's turn in a round of Flusher.Run.

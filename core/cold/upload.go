@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"ursula/core/base/backoff"
 	"ursula/core/base/invariants"
 	"ursula/core/base/pacer"
@@ -22,6 +24,7 @@ type uploader struct {
 	objectBytes int64                  // target payload of an object
 	compress    func(group uint32) bool
 	maxBytes    func(group uint32) int // see Options.CompactedBytes
+	memory      *semaphore.Weighted    // see share
 	count       *FlushStats
 	puts        storeBackoff
 	stored      int // number of successful uploads
@@ -30,6 +33,7 @@ type uploader struct {
 func newUploader(o *Options, c *atomic.Pointer[claim], count *FlushStats) *uploader {
 	u := &uploader{
 		store: o.Store, objectBytes: o.ObjectBytes, compress: o.Compress, maxBytes: o.CompactedBytes, count: count, puts: storeBackoff{log: o.Logger},
+		memory: semaphore.NewWeighted(allShares),
 	}
 	if o.Manifest != nil {
 		u.claim = c
@@ -44,7 +48,7 @@ func (u *uploader) putsBlocked(r *replica, now time.Time) bool {
 	return u.claim != nil && u.claim.Load() == nil || u.puts.Paused(now) || r.puts.Paused(now)
 }
 
-// maxUploads is the most objects that a flush or a checkpoint uploads at a time. One connection to S3 is slower than a
+// maxUploads is the most objects that one flush or checkpoint uploads at a time. One connection to S3 is slower than a
 // node can append.
 const maxUploads = 4
 
@@ -55,6 +59,21 @@ func (u *uploader) concurrency(r *replica) int64 {
 		return 1
 	}
 	return min(max(int64(u.maxBytes(r.ID()))/u.objectBytes, 1), maxUploads)
+}
+
+// allShares stands for the memory of all uploads of a node, which is Options.CompactedBytes.
+const allShares = 1 << 10
+
+// share returns the part of allShares that an upload takes. An object that exceeds the memory is uploaded alone.
+func (u *uploader) share(group uint32, chunks []Chunk) int64 {
+	return min(sizeOfChunks(chunks)*allShares/int64(max(u.maxBytes(group), 1)), allShares)
+}
+
+func sizeOfChunks(chunks []Chunk) (n int64) {
+	for i := range chunks {
+		n += int64(chunks[i].To - chunks[i].From)
+	}
+	return n
 }
 
 // draft is an object that has its number and its contents, but is not built yet.
@@ -71,19 +90,19 @@ type upload struct {
 	packErr, putErr error
 }
 
-// storeObjects uploads the drafts concurrently, and records their locations in the group's state in order.
-//
-// After an error, the caller need not log it or back off. If an upload failed, storeObjects has paused uploads.
-// After any other error, it has paused this group's background jobs. A commit that returned an error may still be
-// applied later. The objects after it are deleted, because they may continue its ranges.
-func (u *uploader) storeObjects(ctx context.Context, r *replica, drafts ...draft) (err error) {
-	invariants.Check(!r.compactionPending, "a group stores no object between the numbering and the commit of a compaction's object")
+// begin starts to upload the drafts concurrently, as far as the memory for uploads allows. Pass the result to await.
+func (u *uploader) begin(ctx context.Context, group uint32, drafts []draft) []*upload {
 	uploads := make([]*upload, len(drafts))
 	for i, d := range drafts {
-		up := &upload{id: coldobject.ID{Group: r.ID(), Object: d.object}, done: make(chan struct{})}
+		up := &upload{id: coldobject.ID{Group: group, Object: d.object}, done: make(chan struct{})}
 		uploads[i] = up
 		go func() {
 			defer close(up.done)
+			share := u.share(group, d.chunks)
+			if up.putErr = u.memory.Acquire(ctx, share); up.putErr != nil {
+				return
+			}
+			defer u.memory.Release(share)
 			var o *coldobject.Object
 			o, up.command, up.packErr = u.pack(ctx, up.id, rangesOf(d.chunks))
 			if up.packErr == nil {
@@ -91,8 +110,18 @@ func (u *uploader) storeObjects(ctx context.Context, r *replica, drafts ...draft
 			}
 		}()
 	}
+	return uploads
+}
+
+// await waits for the uploads, and records their locations in the group's state in order. Unless the objects have only
+// tables, the caller must hold r.storing.
+//
+// After an error, the caller need not log it or back off. If an upload failed, await has paused uploads.
+// After any other error, it has paused this group's background jobs. A commit that returned an error may still be
+// applied later. The objects after it are deleted, because they may continue its ranges.
+func (u *uploader) await(ctx context.Context, r *replica, uploads []*upload) (err error) {
 	for _, up := range uploads {
-		<-up.done
+		r.jobs.unlocked(func() { <-up.done })
 		if err == nil {
 			err = u.finish(ctx, r, up)
 		} else {
@@ -110,9 +139,6 @@ func (u *uploader) finish(ctx context.Context, r *replica, up *upload) error {
 		return up.packErr
 	}
 	onlyTable := len(up.command.Ranges) == 0
-	if onlyTable {
-		r.published.unproposed = append(r.published.unproposed, up.id.Key())
-	}
 	if err := u.putEnded(ctx, r, up.id.Key(), up.putErr); err != nil || onlyTable {
 		return err
 	}
@@ -120,12 +146,13 @@ func (u *uploader) finish(ctx context.Context, r *replica, up *upload) error {
 }
 
 func (u *uploader) put(ctx context.Context, r *replica, key string, o *coldobject.Object) error {
-	return u.putEnded(ctx, r, key, u.store.Put(ctx, key, o.Parts...))
+	return u.putEnded(ctx, r, key, r.jobs.call(func() error { return u.store.Put(ctx, key, o.Parts...) }))
 }
 
 // commit records an uploaded object in the group's state. After an error it does not delete the object, because the
 // proposal may still be applied. If the proposal is never applied, a later scan deletes the object as an orphan.
 func (u *uploader) commit(ctx context.Context, r *replica, command stream.Flush) error {
+	invariants.Check(r.storing.held(), "a group commits its objects one after another")
 	if err := r.Commit(ctx, command); err != nil {
 		invariants.Mark("cold: the commit of an uploaded object fails")
 		r.commitFailed(err)
@@ -197,10 +224,10 @@ type storeBackoff struct {
 	log *slog.Logger
 }
 
-// failed records a failed request, and starts or extends the pause for requests of its kind. It does nothing if ctx is
-// done, because the failure then says nothing about the store.
+// failed records a failed request, and starts a pause for requests of its kind. It does nothing if ctx is done, because
+// the failure then says nothing about the store. Nor does it during a pause: concurrent requests fail together.
 func (g *storeBackoff) failed(ctx context.Context, op string, err error) {
-	if ctx.Err() == nil && g.Fail(time.Now()) {
+	if now := time.Now(); ctx.Err() == nil && !g.Paused(now) && g.Fail(now) {
 		g.log.Error("cold store fails; nothing is lost, trying again with pauses", "op", op, "err", err)
 	}
 }

@@ -30,14 +30,15 @@ func IsSaved(id manifest.BackupID) bool { return id.Name == savedPrefix+id.Reque
 // Endangered reports whether a root must be saved before it is replaced by a state that references the given sorted objects. That is so
 // if one of them is missing, and the root does not need it. Even a root that lacks other objects may be the only reference to some bytes.
 //
-// It checks only the objects that are newer than the root's tables, because the root needs the older ones too.
+// It checks only the objects that are newer than the start of the root's last table, because the root needs the older ones
+// too. A group flushes while it writes a large table.
 func (m Manifest) Endangered(ctx context.Context, root *manifest.Root, objects []uint64) (bool, error) {
 	if len(root.Tables) == 0 {
 		return false, nil // it has no streams
 	}
 	var newest uint64
-	for _, b := range root.Tables[len(root.Tables)-1].Blocks {
-		newest = max(newest, b.Object)
+	if blocks := root.Tables[len(root.Tables)-1].Blocks; len(blocks) > 0 {
+		newest = blocks[0].Object
 	}
 	var added []string
 	for _, object := range objects {

@@ -1,0 +1,74 @@
+package cold
+
+import (
+	"context"
+	"sync"
+)
+
+// mutex is a lock that is granted in the order of the requests, so no job starves. Any goroutine may unlock it.
+type mutex chan struct{}
+
+func newMutex() mutex { return make(mutex, 1) }
+
+func (m mutex) lock()      { m <- struct{}{} }
+func (m mutex) unlock()    { <-m }
+func (m mutex) held() bool { return len(m) > 0 }
+
+func (m mutex) tryLock() bool {
+	select {
+	case m <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
+// await is like lock, but gives up when ctx is done.
+func (m mutex) await(ctx context.Context) error {
+	select {
+	case m <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// jobRunner runs flushes and checkpoints concurrently with each other and with Flusher.Run.
+//
+// One lock protects all state of the Flusher. Run and each job hold it, except while they wait for something slow. So all
+// code that uses that state may assume the lock, and the state changes behind its back only in a call of unlocked.
+type jobRunner struct {
+	mu      mutex
+	running sync.WaitGroup
+	kick    func()
+}
+
+func newJobRunner(kick func()) *jobRunner { return &jobRunner{mu: newMutex(), kick: kick} }
+
+// start runs a job on a new goroutine, with the lock, and then wakes Run.
+func (j *jobRunner) start(job func()) {
+	j.running.Go(func() {
+		j.locked(job)
+		j.kick()
+	})
+}
+
+// locked runs f with the lock, which the caller must not hold.
+func (j *jobRunner) locked(f func()) {
+	j.mu.lock()
+	defer j.mu.unlock()
+	f()
+}
+
+// unlocked runs f without the lock, which the caller must hold.
+func (j *jobRunner) unlocked(f func()) {
+	j.mu.unlock()
+	defer j.mu.lock()
+	f()
+}
+
+// call is like unlocked, for a function that can fail.
+func (j *jobRunner) call(f func() error) (err error) {
+	j.unlocked(func() { err = f() })
+	return err
+}
