@@ -168,7 +168,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	emptied := false // no readable stale object has live ranges
 	c.tasks.start(func() (err error) {
 		defer l.pin.Release()
-		plan := compaction.Plan(l.state, c.now().UnixMilli(), marks, c.maxBytes(r.ID()))
+		plan := compaction.Plan(indexedView{l.state, indexesOf(ctx, source{c.store, r.ID()}, l.state)}, c.now().UnixMilli(), marks, c.maxBytes(r.ID()))
 		if err := l.state.Err(); err != nil {
 			l.state.Release()
 			return err

@@ -133,7 +133,7 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 			}
 			if err != nil {
 				lost = append(lost, object)
-			} else if isStale(index, l.state, slices.Contains(tables, object)) {
+			} else if isStale(index, l.state, object, slices.Contains(tables, object)) {
 				stale = append(stale, object)
 			}
 		}
@@ -159,11 +159,19 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 // isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint table that is no longer in use.
 // Only the root knows which tables are in use; the group's state does not. So the caller sets hasTable if the current
 // root references a table in this object.
-func isStale(index *coldobject.Index, state *stream.Snapshot, hasTable bool) bool {
-	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
-		if e.Name == tableName {
-			return !hasTable
+func isStale(index *coldobject.Index, state *stream.Snapshot, object uint64, hasTable bool) bool {
+	var bytes int64
+	for _, e := range index.Entries() {
+		if e.Name != tableName {
+			bytes += int64(e.To - e.From)
+		} else if !hasTable {
+			return true
 		}
-		return !state.Needs(e.Name, e.ID, e.From)
+	}
+	if state.LiveIn(object).Bytes == bytes { // the usual case, which needs no lookup of a stream
+		return false
+	}
+	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
+		return e.Name != tableName && !state.Needs(e.Name, e.ID, e.From)
 	})
 }
