@@ -28,28 +28,29 @@ type stateRequest struct {
 	From  uint64
 }
 
-// stateIdle is how long the transfer of a state may make no progress.
+// stateIdle is how long the transfer of a small state may make no progress (see rpc.StateIdle).
 const stateIdle = 30 * time.Second
 
-// stateConn is a connection that transfers a group's state. It fails after stateIdle without progress, or when its context ends.
+// stateConn is a connection that transfers a group's state. It fails after a time without progress, or when its context ends.
 type stateConn struct {
 	net.Conn
+	idle time.Duration
 	stop func() bool
 }
 
 func newStateConn(ctx context.Context, c net.Conn) stateConn {
-	return stateConn{c, context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)); _ = c.Close() })}
+	return stateConn{c, stateIdle, context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)); _ = c.Close() })}
 }
 
 // Read implements io.Reader.
 func (c stateConn) Read(b []byte) (int, error) {
-	_ = c.SetReadDeadline(time.Now().Add(stateIdle))
+	_ = c.SetReadDeadline(time.Now().Add(c.idle))
 	return c.Conn.Read(b)
 }
 
 // Write implements io.Writer.
 func (c stateConn) Write(b []byte) (int, error) {
-	_ = c.SetWriteDeadline(time.Now().Add(stateIdle))
+	_ = c.SetWriteDeadline(time.Now().Add(c.idle))
 	return c.Conn.Write(b)
 }
 
@@ -127,6 +128,7 @@ func (h *Host) serveStates(ctx context.Context) {
 				return
 			}
 			if engine := h.Replica(request.Group); engine != nil {
+				conn.idle = rpc.StateIdle(stateIdle, engine.Replica().IndexBytes())
 				if err := engine.WriteState(ctx, request.From, conn); err != nil {
 					h.o.Logger.Warn("cannot send a group's state to a node that repairs its index", "group", request.Group, "error", err)
 				}

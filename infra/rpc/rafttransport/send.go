@@ -72,7 +72,7 @@ func (g *Group) TimeoutNow(_ raft.ServerID, target raft.ServerAddress, args *raf
 
 // InstallSnapshot implements raft.Transport.
 func (g *Group) InstallSnapshot(_ raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	return g.t.sendSnapshot(string(target), g.id, args, resp, data)
+	return g.sendSnapshot(string(target), args, resp, data)
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -249,6 +249,7 @@ func (g *Group) Reaches(node string) bool { return g.t.links.Connected(node) }
 
 // Quit fails all current and future requests of a leader, so that it loses contact with its followers. Call it before shutting down
 // the group's Raft, which waits for its requests and, while it has contact with a quorum, for entries that can no longer be stored.
+// It also ends the transfer of snapshots, in both directions.
 func (g *Group) Quit() {
 	g.quit()
 	g.connWaiters.mu.Lock()

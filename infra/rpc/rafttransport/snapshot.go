@@ -51,17 +51,19 @@ func (c idleLimited) Write(b []byte) (int, error) {
 }
 
 // sendSnapshot sends the request, waits until the follower is ready, sends the content, and
-// waits for the answer.
-func (t *Transport) sendSnapshot(peer string, group uint32, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	ctx, cancel := context.WithTimeout(context.Background(), t.options.Timeout)
+// waits for the answer. Quit ends it.
+func (g *Group) sendSnapshot(peer string, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	t := g.t
+	ctx, cancel := context.WithTimeout(g.active, t.options.Timeout)
 	defer cancel()
 	raw, err := t.links.Open(ctx, peer, rpc.ServiceSnapshot)
 	if err != nil {
 		return err
 	}
 	defer raw.Close()
-	s := idleLimited{raw, t.options.SnapshotIdle}
-	request, err := message.Append(binary.LittleEndian.AppendUint32(nil, group), args)
+	defer g.abortOnQuit(raw)()
+	s := idleLimited{raw, rpc.StateIdle(t.options.SnapshotIdle, args.Size)}
+	request, err := message.Append(binary.LittleEndian.AppendUint32(nil, g.id), args)
 	if err != nil {
 		return err
 	}
@@ -71,15 +73,39 @@ func (t *Transport) sendSnapshot(peer string, group uint32, args *raft.InstallSn
 	if _, err := readSnapshotAnswer(s, peer); err != nil {
 		return err
 	}
-	if err := sendContent(s, data, args.Size); err != nil {
-		return fmt.Errorf("send snapshot: %w", err)
-	}
-	body, err := readSnapshotAnswer(s, peer)
+	body, err := exchangeContent(s, peer, data, args.Size)
 	if err != nil {
 		return err
 	}
 	t.counts.Sent.Add(1)
 	return message.Decode(body, []byte(peer), resp)
+}
+
+// exchangeContent sends a snapshot's content, and returns the answer. It reads meanwhile, because a write does not notice that the
+// follower has closed the stream or failed. The caller closes the stream.
+func exchangeContent(s idleLimited, peer string, data io.Reader, size int64) ([]byte, error) {
+	_ = s.SetReadDeadline(time.Time{})
+	var body []byte
+	answered := make(chan error, 1)
+	go func() {
+		var err error
+		body, err = readSnapshotAnswer(s.Conn, peer)
+		answered <- err
+		if err != nil {
+			_ = s.Close()
+		}
+	}()
+	if err := sendContent(s, data, size); err != nil && !errors.Is(err, net.ErrClosed) {
+		return nil, fmt.Errorf("send snapshot: %w", err)
+	}
+	_ = s.SetReadDeadline(time.Now().Add(s.idle))
+	err := <-answered
+	return body, err
+}
+
+// abortOnQuit makes Quit end the transfer on a stream. Raft's shutdown waits for a transfer, which may take minutes.
+func (g *Group) abortOnQuit(s net.Conn) (stop func() bool) {
+	return context.AfterFunc(g.active, func() { _ = s.Close() })
 }
 
 func readSnapshotAnswer(r io.Reader, peer string) ([]byte, error) {
@@ -118,6 +144,8 @@ func (t *Transport) receiveSnapshot(s idleLimited) {
 		_ = message.WriteRecord(s, append([]byte{snapshotFailed}, err.Error()...))
 		return
 	}
+	defer g.abortOnQuit(s)()
+	s.idle = rpc.StateIdle(s.idle, request.Size)
 	buggify.Delay("rafttransport: between receiving a snapshot request and passing it to Raft")
 	answered := make(chan raft.RPCResponse, 1)
 	content := &content{from: s, left: request.Size}

@@ -131,6 +131,49 @@ func TestASnapshotThatNobodyReads(t *testing.T) {
 	}
 }
 
+// The sender announces a large snapshot, of which the follower reads nothing for longer than a small one may pause.
+func TestTheTransferOfALargeSnapshotOutlastsAPause(t *testing.T) {
+	options := rafttransport.Options{SnapshotIdle: 200 * time.Millisecond}
+	one, two := on(t, transporttest.OnTCP(t, "1"), options), onTCP(t, "2")
+	makePeers(one, two)
+	await(t, true, one, two)
+	const first = 8 << 20 // more than the buffers hold, so the receiver's pause blocks the sender
+	pause := readerFunc(func([]byte) (int, error) {
+		time.Sleep(2 * options.SnapshotIdle)
+		return 0, io.EOF
+	})
+	content := reading(two.Group(7), func(r io.Reader) ([]byte, error) { return io.ReadAll(io.MultiReader(pause, r)) })
+	data := io.MultiReader(bytes.NewReader(make([]byte, first)), failingReader{errDisk})
+	if _, err := install(one, 1<<40, data); !errors.Is(err, errDisk) {
+		t.Error(err)
+	}
+	if n := len(transporttest.Within(t, content)); n != first {
+		t.Errorf("%d bytes arrived", n)
+	}
+}
+
+func TestQuitEndsATransferOnEitherSide(t *testing.T) {
+	for side := range 2 {
+		one, two := tcpPair(t)
+		quitting := [...]*node{one, two}[side].Group(7)
+		content := reading(two.Group(7), func(r io.Reader) ([]byte, error) {
+			quitting.Quit()
+			_, err := io.Copy(io.Discard, r)
+			return nil, err
+		})
+		endless := readerFunc(func(b []byte) (int, error) { return len(b), nil })
+		failed := make(chan error, 1)
+		go func() {
+			_, err := install(one, 1<<50, endless)
+			failed <- err
+		}()
+		transporttest.Within(t, content)
+		if transporttest.Within(t, failed) == nil {
+			t.Error("installed")
+		}
+	}
+}
+
 // TestASnapshotThatNobodyCanTake: Raft's main loop may have much to do, or the peer be
 // none.
 func TestASnapshotThatNobodyCanTake(t *testing.T) {
