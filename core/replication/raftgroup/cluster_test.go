@@ -85,7 +85,7 @@ func (c *cluster) open(v *voter) *raftgroup.Engine {
 	o.Timers, o.Transport, o.Verify = raftgroup.TimersFor(1), c.net.Transport(v.id, 0), c.verify(v.id)
 	o.Violations, o.Cache, o.Seam = v.options.Violations, v.options.Cache, v.options.Seam
 	o.Elections = new(raftgroup.Elections)
-	o.Repair, o.Committed = v.options.Repair, v.options.Committed
+	o.Repair, o.Committed, o.Memory = v.options.Repair, v.options.Committed, v.options.Memory
 	if v.options.OnFatal != nil {
 		o.OnFatal = v.options.OnFatal
 	}

@@ -224,7 +224,7 @@ func (e *Engine) Install(ctx context.Context, m *stream.Machine) error {
 	}
 	frozen := stateSnapshot{e.Applied(), m.Freeze()}
 	defer frozen.Release()
-	if err := frozen.portable(nil, e.owner.Install); err != nil {
+	if err := frozen.portable(ctx, nil, e.owner.Install); err != nil {
 		return fmt.Errorf("install state: %w", err)
 	}
 	return nil

@@ -214,17 +214,18 @@ func refuseLocal(r *bufio.Reader) error {
 	return nil
 }
 
+// AwaitExport implements raftnode.StateMachine.
+func (m *machine) AwaitExport(follower string, size int64) (release func(), err error) {
+	e := m.engine
+	return e.options.Memory.awaitSnapshot(e.closing, follower, size+e.replica.IndexBytes())
+}
+
 // Export implements raftnode.StateMachine.
-func (m *machine) Export(follower string, data io.Reader, size int64, job *pacer.Job, unreadable *atomic.Bool, send func(io.Reader, int64) error) error {
+func (m *machine) Export(data io.Reader, size int64, job *pacer.Job, unreadable *atomic.Bool, send func(io.Reader, int64) error) error {
 	content := bufio.NewReaderSize(data, decoderBuffer)
 	if !isLocal(content) {
 		return send(content, size)
 	}
-	release, err := m.engine.options.Memory.awaitSnapshot(m.engine.closing, follower, size)
-	if err != nil {
-		return err
-	}
-	defer release()
 	unreadable.Store(true) // until the whole state has been read once
 	applied, state, err := decodeSnapshot(m.engine.options.index(), content)
 	if err != nil {
@@ -233,13 +234,13 @@ func (m *machine) Export(follower string, data io.Reader, size int64, job *pacer
 	defer state.Release()
 	frozen := stateSnapshot{applied, state.Freeze()}
 	defer frozen.Release()
-	return frozen.portable(job, send)
+	return frozen.portable(m.engine.closing, job, send)
 }
 
 // portable calls the given function with a reader of the portable snapshot and its size. It encodes the state twice,
 // once for the size and once for the content, to avoid buffering it in memory.
-func (f stateSnapshot) portable(job *pacer.Job, use func(content io.Reader, size int64) error) error {
-	size, err := f.WriteTo(yielder{job})
+func (f stateSnapshot) portable(ctx context.Context, job *pacer.Job, use func(content io.Reader, size int64) error) error {
+	size, err := f.WriteTo(yielder{ctx, job})
 	if err != nil {
 		return err
 	}
@@ -258,13 +259,16 @@ func (f stateSnapshot) portable(job *pacer.Job, use func(content io.Reader, size
 	return use(from, size)
 }
 
-// yielder discards what a job computes.
-type yielder struct{ job *pacer.Job }
+// yielder discards what a job computes, until a context ends.
+type yielder struct {
+	ctx context.Context
+	job *pacer.Job
+}
 
 // Write implements io.Writer.
 func (y yielder) Write(p []byte) (int, error) {
 	y.job.Yield()
-	return len(p), nil
+	return len(p), y.ctx.Err()
 }
 
 // DiscardLog takes a snapshot and deletes all log entries before the given index, including those that Compact would keep for slow followers. The

@@ -14,7 +14,8 @@ import (
 // MemoryOptions bound the memory that the replicas of a node need to follow their logs. They decide when an entry is
 // applied, and never with what result.
 type MemoryOptions struct {
-	// Reads limits the bytes of large entries that are read to be applied, and of the snapshots for each follower.
+	// Reads limits the bytes of large entries that are read to be applied. It also limits the states that are on their way to
+	// each node, with their stream indexes.
 	Reads int64
 	// Scarce reports whether the states of all replicas together exceed their budget. It must not block.
 	Scarce func() bool
@@ -30,7 +31,7 @@ type MemoryOptions struct {
 type Memory struct {
 	options   MemoryOptions
 	reads     *quota.Queue
-	snapshots quota.Queues  // by follower
+	snapshots quota.Queues  // by the node that receives them
 	turn      chan struct{} // has an element while a group has its turn
 }
 
@@ -122,12 +123,13 @@ func (m *machine) memory() (bytes int64) {
 	return bytes
 }
 
-// awaitSnapshot returns once a stored snapshot of some size may be decoded for a follower.
-func (shared *Memory) awaitSnapshot(ctx context.Context, follower string, size int64) (release func(), err error) {
+// awaitSnapshot returns once a state of some size may be transferred to a node. Large ones go one by one. Together they would all
+// end late, and their groups would need the log of all that time.
+func (shared *Memory) awaitSnapshot(ctx context.Context, node string, size int64) (release func(), err error) {
 	if shared == nil || size <= smallRead {
 		return func() {}, nil
 	}
-	q := shared.snapshots.Of(follower)
+	q := shared.snapshots.Of(node)
 	return func() { q.Release(size) }, q.Acquire(ctx, size)
 }
 

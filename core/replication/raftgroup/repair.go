@@ -251,6 +251,11 @@ func (m *machine) rebuildIndex() error {
 // copyState fetches the group's state from a peer, and replaces this replica's state with it.
 func (m *machine) copyState(peer string) error {
 	e := m.engine
+	release, err := e.options.Memory.awaitSnapshot(e.closing, e.options.NodeID, e.replica.IndexBytes())
+	if err != nil {
+		return err
+	}
+	defer release()
 	from := max(e.Applied(), m.dropped)
 	content, err := e.options.Repair.Peer(e.closing, peer, from)
 	if err != nil {

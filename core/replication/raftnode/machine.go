@@ -19,9 +19,12 @@ type StateMachine interface {
 	// Restore replaces the state with the decoded one, or if that is nil, with the stored one. It calls Owner.SetApplied too.
 	Restore(stored io.ReadCloser, decoded Decoder) error
 	NewDecoder() Decoder
+	// AwaitExport returns once a stored snapshot of the given size may be exported to a follower. Unless it fails, the caller calls
+	// release after the export.
+	AwaitExport(follower string, size int64) (release func(), err error)
 	// Export calls send with the portable form of a stored snapshot, and its size. It sets unreadable before it begins to convert the
 	// snapshot, so that a failure before send counts as damage.
-	Export(follower string, stored io.Reader, size int64, job *pacer.Job, unreadable *atomic.Bool, send func(io.Reader, int64) error) error
+	Export(stored io.Reader, size int64, job *pacer.Job, unreadable *atomic.Bool, send func(io.Reader, int64) error) error
 }
 
 // Snapshot is a frozen state.

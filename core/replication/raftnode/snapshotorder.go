@@ -24,6 +24,7 @@ type snapshotOrder struct {
 	taking  iolock.Mutex  // held by take
 	storing iolock.Mutex  // held by storeReceived, and from storeOwn until take returns
 	newest  atomic.Uint64 // index of the newest stored snapshot; changed under storing
+	stored  atomic.Uint64 // counts the stored snapshots, of which several may have the same index
 
 	// What storeOwn did during the current call of take.
 	locked, overtaken bool
@@ -71,6 +72,7 @@ func (o *snapshotOrder) storeReceived(index uint64, store func() error) error {
 func (o *snapshotOrder) record(index uint64, err error) error {
 	if IsStored(err) {
 		o.newest.Store(index)
+		o.stored.Add(1)
 	}
 	return err
 }

@@ -23,7 +23,7 @@ func (t *checkedTransport) InstallSnapshot(
 	}
 	var unreadable atomic.Bool
 	err := t.sendSnapshot(id, request, data, &unreadable, func(content io.Reader) error {
-		if w, ok := t.Transport.(waitingTransport); ok && !w.Reaches(string(id)) {
+		if !t.reaches(id) {
 			return errUnreachable // prepareFill would wait, and keep the snapshot and its memory
 		}
 		if err := t.prepareFill(id, to, request.RPCHeader, request.Term); err != nil {
@@ -49,6 +49,11 @@ func (t *checkedTransport) InstallSnapshot(
 	return nil
 }
 
+func (t *checkedTransport) reaches(id raft.ServerID) bool {
+	w, ok := t.Transport.(waitingTransport)
+	return !ok || w.Reaches(string(id))
+}
+
 // openSnapshot is the content of a snapshot. It may be closed more than once.
 type openSnapshot struct {
 	io.Reader
@@ -58,13 +63,33 @@ type openSnapshot struct {
 // Close implements io.Closer.
 func (s openSnapshot) Close() error { return s.close() }
 
-// sendSnapshot calls send with the portable form of data. It sets unreadable if the snapshot cannot be read.
+var errReplaced = errors.New("the snapshot was replaced while it waited for its turn")
+
+// sendSnapshot waits for its turn, and calls send with the portable form of data. It sets unreadable if the snapshot cannot be read.
+//
+// A snapshot that was replaced meanwhile is not sent, because its tables and the entries after it may be gone.
 func (t *checkedTransport) sendSnapshot(
 	id raft.ServerID, request *raft.InstallSnapshotRequest, data io.Reader, unreadable *atomic.Bool, send func(io.Reader) error,
 ) error {
-	job := t.node.options.Pacer.Begin(pacer.Transfer, request.Size, t.transferUrgency(id))
+	n := t.node
+	stored := n.snapshotOrder.stored.Load()
+	release, err := n.options.Machine.AwaitExport(string(id), request.Size)
+	if err != nil {
+		return err
+	}
+	defer release()
+	switch {
+	case n.snapshotOrder.stored.Load() != stored, n.snapshotOrder.newest.Load() > request.LastLogIndex:
+		return errReplaced
+	case !t.reaches(id):
+		return errUnreachable
+	}
+	if err := t.mayReplicate(id, request.Term); err != nil {
+		return err
+	}
+	job := n.options.Pacer.Begin(pacer.Transfer, request.Size, t.transferUrgency(id))
 	defer job.End()
-	return t.node.options.Machine.Export(string(id), data, request.Size, job, unreadable, func(content io.Reader, size int64) error {
+	return n.options.Machine.Export(data, request.Size, job, unreadable, func(content io.Reader, size int64) error {
 		unreadable.Store(false)
 		request.Size = size
 		return send(&pacedReader{Reader: content, job: job, failed: unreadable})

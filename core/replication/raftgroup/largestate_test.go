@@ -1,0 +1,115 @@
+package raftgroup_test
+
+import (
+	"io"
+	"math"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/base/feature"
+	"ursula/core/replication/group"
+	"ursula/core/replication/raftgroup"
+	"ursula/core/storage/index"
+	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
+)
+
+// inflated are tables that claim to have a gigabyte more than they do.
+type inflated struct{ stream.Tables }
+
+type inflatedTable struct{ stream.Table }
+
+func (s inflated) Write(rows int, fill func(func(key, value []byte) error) error) (stream.Table, error) {
+	t, err := s.Tables.Write(rows, fill)
+	return inflatedTable{t}, err
+}
+
+func (s inflated) Open(id uint64, size int64) stream.Table {
+	return inflatedTable{s.Tables.Open(id, size-1<<30)}
+}
+
+func (t inflatedTable) Size() int64 { return t.Table.Size() + 1<<30 }
+
+// largeGroup returns a group that a leads, and whose index there seems large. Its stream v1/a is empty.
+func largeGroup(t *testing.T, memory *raftgroup.Memory, repair raftgroup.Repair) *cluster {
+	c := newTrailing(t, 4, "a", "b", "c")
+	c.create()
+	c.stop("a")
+	tables := index.New(index.Options{FS: faultfs.New(), Dir: "index"})
+	t.Cleanup(tables.Close)
+	o := &c.nodes["a"].options
+	o.Cache, o.Memory, o.Repair = group.NewCache(&stream.Index{Tables: inflated{tables}, Batch: 10}, 10), memory, repair
+	a := c.restart("a")
+	c.leader()
+	c.settle()
+	c.take("a")
+	propose(t, a, stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
+	if err := a.Replica().Spill(stream.SpillOptions{Published: math.MaxUint64}); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+func (c *cluster) appendOnA(n int) {
+	for range n {
+		propose(c.t, c.node("a"), *appended("v1/a", "x"))
+	}
+}
+
+// slowTransfers makes each snapshot take a minute, and counts those that have begun.
+func (c *cluster) slowTransfers(begun *atomic.Int32) {
+	c.net.Bulk(func(_, _ string, content io.Reader) io.Reader {
+		begun.Add(1)
+		return &lateReader{Reader: content, pause: time.Minute}
+	})
+}
+
+type lateReader struct {
+	io.Reader
+	pause time.Duration
+}
+
+func (r *lateReader) Read(p []byte) (int, error) {
+	time.Sleep(r.pause)
+	r.pause = 0
+	return r.Reader.Read(p)
+}
+
+// The second group replaces its snapshot while it waits, and must not spend its turn on the old one.
+func TestLargeSnapshotsGoToANodeOneByOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := raftgroup.NewMemory(raftgroup.MemoryOptions{
+			Reads: 512 << 20, Scarce: func() bool { return false }, Fits: func(int64) error { return nil },
+		})
+		var begun [2]atomic.Int32
+		var groups [2]*cluster
+		for i := range groups {
+			c := largeGroup(t, memory, raftgroup.Repair{})
+			defer c.close()
+			groups[i] = c
+			c.slowTransfers(&begun[i])
+			c.net.Isolate("b")
+			c.appendOnA(10)
+			c.compact("a")
+		}
+		for _, c := range groups {
+			c.net.Heal()
+			time.Sleep(20 * time.Second)
+		}
+		if first, second := begun[0].Load(), begun[1].Load(); first != 1 || second != 0 {
+			t.Fatalf("%d and %d transfers have begun", first, second)
+		}
+		groups[1].appendOnA(10)
+		groups[1].compact("a")
+		time.Sleep(5 * time.Minute)
+		for i, c := range groups {
+			c.agree(strings.Repeat("x", 10*(i+1)))
+			if n := begun[i].Load(); n != 1 {
+				t.Errorf("group %d was sent %d times", i, n)
+			}
+		}
+	})
+}
