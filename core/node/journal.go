@@ -215,6 +215,36 @@ func (j *journals) trailingBytes(g *replica.Group) int64 {
 	return int64(min(part, 1) * float64(j.limit/trailingShare))
 }
 
+// A leader keeps its log for a follower while the journal has grown by less than gracePerIndex times the group's index, and by less
+// than gracePerLimit times its own limit. A snapshot is several times slower than the log for each byte, and fails to help unless the
+// log outlasts its transfer.
+const (
+	gracePerIndex = 4
+	gracePerLimit = 3
+)
+
+// grace returns by how much the journal may exceed its limit for the sake of a group's followers. It leaves most of the free space alone.
+func (j *journals) grace(g *replica.Group) int64 {
+	bytes := min(gracePerIndex*g.Engine.Replica().IndexBytes(), gracePerLimit*j.limit)
+	if bytes == 0 || !g.Raft.FollowerNeedsLog() {
+		return 0
+	}
+	free, err := j.files.Free(j.dir)
+	if err != nil {
+		return 0
+	}
+	return min(bytes, max(free-j.watermarks.High-largestIndex(j.groups), 0)/2)
+}
+
+// currentLimit returns the journal's limit with the largest grace that a group was last given.
+func (j *journals) currentLimit() int64 {
+	var grace int64
+	for _, c := range j.compactors {
+		grace = max(grace, c.Grace())
+	}
+	return j.limit + grace
+}
+
 // compact makes the compactors check whether the journal needs shortening.
 func (j *journals) compact() {
 	for _, c := range j.compactors {
@@ -341,6 +371,14 @@ func (l groupLog) Compact(ctx context.Context) error {
 		return err
 	}
 	return nil
+}
+
+// Grace implements shard.Group.
+func (l groupLog) Grace() int64 {
+	if l.replica == nil || !l.replica.IsOpen() {
+		return 0
+	}
+	return l.journal.grace(l.replica)
 }
 
 // LiveBefore implements shard.Group. It leaves out the segment that the group's own shard is writing, which an idle shard

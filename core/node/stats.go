@@ -69,7 +69,7 @@ func (n *Node) Stats() Stats {
 	s.Background = n.options.Pacer.Usage()
 	if n.journal.logs != nil {
 		s.JournalDisk, s.JournalLive = n.journal.logs.Held()
-		s.JournalLimit = n.journal.limit
+		s.JournalLimit = n.journal.currentLimit()
 		s.Journal = n.journal.logs.Stats()
 		s.Cached, _ = n.indexer.cache.Entries()
 		s.State = n.indexer.cache.Memory()

@@ -63,19 +63,9 @@ func (c *cluster) appendOnA(n int) {
 func (c *cluster) slowTransfers(begun *atomic.Int32) {
 	c.net.Bulk(func(_, _ string, content io.Reader) io.Reader {
 		begun.Add(1)
-		return &lateReader{Reader: content, pause: time.Minute}
+		time.Sleep(time.Minute)
+		return content
 	})
-}
-
-type lateReader struct {
-	io.Reader
-	pause time.Duration
-}
-
-func (r *lateReader) Read(p []byte) (int, error) {
-	time.Sleep(r.pause)
-	r.pause = 0
-	return r.Reader.Read(p)
 }
 
 // The second group replaces its snapshot while it waits, and must not spend its turn on the old one.
@@ -111,5 +101,30 @@ func TestLargeSnapshotsGoToANodeOneByOne(t *testing.T) {
 				t.Errorf("group %d was sent %d times", i, n)
 			}
 		}
+	})
+}
+
+func TestALeaderKnowsWhenAFollowerNeedsItsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := largeGroup(t, nil, raftgroup.Repair{})
+		defer c.close()
+		c.slowTransfers(new(atomic.Int32))
+		want := func(needs bool, when string) {
+			t.Helper()
+			c.appendOnA(10)
+			if c.settle(); c.node("a").FollowerNeedsLog() != needs || c.node("c").FollowerNeedsLog() {
+				t.Errorf("%s: want %t on the leader, and false elsewhere", when, needs)
+			}
+		}
+		want(false, "all follow")
+		c.net.Isolate("b")
+		want(true, "b is away")
+		c.compact("a")
+		want(false, "b needs a snapshot anyway")
+		c.net.Heal()
+		time.Sleep(20 * time.Second)
+		want(true, "b receives the snapshot")
+		time.Sleep(2 * time.Minute)
+		want(false, "b has caught up")
 	})
 }

@@ -54,6 +54,7 @@ type Node struct {
 	progress      progress
 	pending       pendingCommit
 	snapshotOrder snapshotOrder
+	followers     followerPositions
 	check         selfCheck
 	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has proposed is in flight,
 	// and during a leadership transfer. This has two effects:

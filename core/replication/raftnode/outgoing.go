@@ -162,6 +162,7 @@ func (t *checkedTransport) AppendEntries(
 		}
 		return t.send(id, to, request, response)
 	}
+	t.node.followers.set(id, request.Term, request.PrevLogEntry)
 	f := follower{t, id, to, request.RPCHeader, request.Term}
 	if !f.try(request, response) {
 		err = f.retry(t.node.options.Closing, request, response)

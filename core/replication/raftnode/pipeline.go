@@ -111,9 +111,14 @@ func (p *drivenPipeline) send(request *raft.AppendEntriesRequest) bool {
 	if p.follower.transport.check(request) != nil {
 		return false
 	}
+	p.continueAfter(request.PrevLogEntry)
 	_, err := p.current.AppendEntries(request, new(raft.AppendEntriesResponse))
 	p.sent, p.lastEntries = endOf(request), len(request.Entries)
 	return err == nil
+}
+
+func (p *drivenPipeline) continueAfter(index uint64) {
+	p.follower.transport.node.followers.set(p.follower.id, p.follower.term, index)
 }
 
 // sendUpTo sends the log up to the index last. working is false if the current Pipeline has failed.
@@ -142,6 +147,7 @@ func (p *drivenPipeline) reopen(last uint64) (*raft.AppendEntriesRequest, error)
 		return nil, errRejected
 	}
 	p.acknowledged = p.acknowledged.max(End{term, index})
+	p.continueAfter(p.acknowledged.Index)
 	request, err := p.read(p.acknowledged, last, 1)
 	if err != nil {
 		return nil, err

@@ -34,6 +34,7 @@ func (t *checkedTransport) InstallSnapshot(
 	if err == nil {
 		return nil
 	}
+	t.node.followers.set(id, request.Term, 0)
 	if unreadable.Load() {
 		t.node.cannotSend(request.LastLogIndex, err)
 		return err
@@ -72,12 +73,14 @@ func (t *checkedTransport) sendSnapshot(
 	id raft.ServerID, request *raft.InstallSnapshotRequest, data io.Reader, unreadable *atomic.Bool, send func(io.Reader) error,
 ) error {
 	n := t.node
+	n.followers.set(id, request.Term, 0)
 	stored := n.snapshotOrder.stored.Load()
 	release, err := n.options.Machine.AwaitExport(string(id), request.Size)
 	if err != nil {
 		return err
 	}
 	defer release()
+	n.followers.set(id, request.Term, request.LastLogIndex)
 	switch {
 	case n.snapshotOrder.stored.Load() != stored, n.snapshotOrder.newest.Load() > request.LastLogIndex:
 		return errReplaced

@@ -20,6 +20,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/pacer"
@@ -31,6 +32,9 @@ type Group interface {
 	ID() uint32
 	// Compact takes a snapshot and discards the log before it.
 	Compact(ctx context.Context) error
+	// Grace returns by how many bytes the journal may exceed its limit at the moment before the group has to discard its log. It
+	// does not apply to a full disk.
+	Grace() int64
 	// LiveBefore returns the group's live bytes in segments with a lower number.
 	LiveBefore(segment uint64) int64
 	// MoveForward copies those bytes to the head.
@@ -65,7 +69,8 @@ type Compactor struct {
 	mu     sync.Mutex
 	groups []Group // replaced, never changed in place
 
-	stalls sync.Map // of Stall, by group ID; read on the write path, so not guarded by mu
+	stalls sync.Map     // of Stall, by group ID; read on the write path, so not guarded by mu
+	grace  atomic.Int64 // see Grace
 
 	appended, copied int64     // Files.Written when mayMove last reset its budget
 	nextShrink       time.Time // when groups may be asked to shrink again
@@ -118,6 +123,9 @@ func (c *Compactor) Stalled(id uint32) (Stall, bool) {
 	return stall.(Stall), true
 }
 
+// Grace returns the largest Group.Grace that keeps records beyond the limit. While there is one, the groups are asked every 5 seconds.
+func (c *Compactor) Grace() int64 { return c.grace.Load() }
+
 func (c *Compactor) all() []Group {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -143,7 +151,7 @@ func (c *Compactor) Run(ctx context.Context, files Files) {
 			case <-ctx.Done():
 			case <-time.After(minPause):
 			}
-		} else if files.Short() || len(c.stalled()) > 0 { // a pass skips stalled groups while the disk is full
+		} else if files.Short() || c.Grace() > 0 || len(c.stalled()) > 0 { // a pass skips stalled groups while the disk is full
 			retry = time.After(retryAfter)
 		}
 		select {
@@ -256,7 +264,7 @@ func (c *Compactor) staggers(files Files) bool {
 // pickGroup returns the group with the most live bytes beyond its limit, or nil, and the horizon of that limit. It skips those that
 // are done.
 func (c *Compactor) pickGroup(segments []journal.SegmentInfo, stagger bool, done map[uint32]bool) (most Group, horizon uint64) {
-	var bytes, all int64
+	var bytes, all, largestGrace int64
 	for _, g := range c.all() {
 		limit := c.limit
 		if stagger {
@@ -264,14 +272,27 @@ func (c *Compactor) pickGroup(segments []journal.SegmentInfo, stagger bool, done
 		}
 		if own := horizonAt(segments, limit); own > 0 && !done[g.ID()] {
 			n := g.LiveBefore(own)
+			if grace := graceOf(g, n); grace > 0 {
+				own, largestGrace = horizonAt(segments, c.limit+grace), max(largestGrace, grace)
+				n = g.LiveBefore(own)
+			}
 			all += n
 			if n > bytes {
 				most, horizon, bytes = g, own, n
 			}
 		}
 	}
+	c.grace.Store(largestGrace)
 	c.Pacer.SetBacklog(pacer.Snapshot, all)
 	return most, horizon
+}
+
+// graceOf asks a group for its Grace only if it has bytes beyond the limit.
+func graceOf(g Group, beyond int64) int64 {
+	if beyond == 0 {
+		return 0
+	}
+	return g.Grace()
 }
 
 // free makes a group release its records before horizon. It copies those that a snapshot does not free.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,9 +43,12 @@ type groupModel struct {
 	actions *[]string
 	fail    error
 	cramped bool // there is no room to move
+	grace   atomic.Int64
 }
 
 func (g *groupModel) ID() uint32 { return g.id }
+
+func (g *groupModel) Grace() int64 { return g.grace.Load() }
 
 func (g *groupModel) LiveBefore(segment uint64) (n int64) {
 	for s, bytes := range g.live {
@@ -102,6 +106,29 @@ func TestCompactionFreesTheOldestSegmentsFirst(t *testing.T) {
 	if !slices.Equal(actions, want) {
 		t.Errorf("actions are %q, want %q", actions, want)
 	}
+}
+
+func TestAGroupKeepsItsLogWithinItsGrace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var actions []string
+		spared := &groupModel{id: 1, live: map[uint64]int64{2: 9}, actions: &actions}
+		tooOld := &groupModel{id: 2, live: map[uint64]int64{1: 1}, actions: &actions}
+		spared.grace.Store(10)
+		tooOld.grace.Store(10)
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go newCompactor(spared, tooOld).Run(ctx, newJournal(5))
+		want := func(want ...string) {
+			t.Helper()
+			time.Sleep(time.Minute + time.Second)
+			if synctest.Wait(); !slices.Equal(actions, want) {
+				t.Errorf("actions are %q, want %q", actions, want)
+			}
+		}
+		want("snapshot 2")
+		spared.grace.Store(0)
+		want("snapshot 2", "snapshot 1")
+	})
 }
 
 func TestWithinTheLimitNothingHappens(t *testing.T) {

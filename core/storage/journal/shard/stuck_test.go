@@ -17,6 +17,7 @@ type trailing struct {
 }
 
 func (g *trailing) ID() uint32                    { return g.id }
+func (g *trailing) Grace() int64                  { return 0 }
 func (g *trailing) Compact(context.Context) error { return nil }
 func (g *trailing) Shrink(context.Context) error  { return nil }
 func (g *trailing) CanMove(int64) bool            { return true }
