@@ -41,7 +41,7 @@ func onTrimmedTrio(t *testing.T, test func(t *testing.T, c *trio, store *faultfs
 		}
 		time.Sleep(time.Minute)
 		for _, p := range c.peers[1:] { // the first replica keeps the entry in memory
-			if err := p.indexer.spill(p.group(info.Name), false); err != nil {
+			if err := p.indexer.spill(p.group(info.Name)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -192,7 +192,7 @@ func TestASnapshotKeepsItsTables(t *testing.T) {
 				compactAll(t, n)
 			}
 			for _, g := range n.groups.All() {
-				if err := n.indexer.spill(g, true); err != nil {
+				if err := n.indexer.rewrite(t.Context(), g); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -235,7 +235,7 @@ func TestReplacedTablesAreDeletedWithoutTheCollector(t *testing.T) {
 		for range 2 { // the second snapshot has the id of the first
 			seen = append(seen, inUse()...)
 			for _, g := range n.groups.All() {
-				if err := errors.Join(n.indexer.spill(g, true), g.Raft.Save(t.Context())); err != nil {
+				if err := errors.Join(n.indexer.rewrite(t.Context(), g), g.Raft.Save(t.Context())); err != nil {
 					t.Fatal(err)
 				}
 			}

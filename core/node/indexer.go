@@ -8,10 +8,12 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"ursula/core/base/backoff"
+	"ursula/core/base/dirty"
 	"ursula/core/base/feature"
 	"ursula/core/base/iolock"
 	"ursula/core/node/replica"
@@ -57,20 +59,19 @@ type indexer struct {
 	free       func() (int64, error) // of the disk
 	lowOnSpace func() bool
 	reclaimer  reclaimer
-	maxSaved   int64                           // of unflushed bytes in all snapshots; 0: no limit
-	spilled    map[uint32]int64                // by group: the stream.Excess that shrinkCache has freed since the last save
-	failing    map[indexTask]*backoff.Cooldown // owned by run
+	maxSaved   int64       // of unflushed bytes in all snapshots; 0: no limit
+	spilled    sync.Map    // of int64, by group: the stream.Excess that shrinkCache has freed since the last save
+	tasks      *indexTasks // of run
 
-	spilling iolock.Mutex
+	spilling      iolock.Mutex  // held during a spill, and while a merge begins or ends
+	maxSpillMerge int64         // bytes of tables that a spill may merge. As many as the cache has, so that it ends before that overflows
+	beingMerged   stream.Table  // see stream.SpillOptions.Leave; guarded by spilling
+	merging       chan struct{} // see takeTurn
+	mergesDue     chan struct{} // wakes runMerges
+
 	repairs  atomic.Int64
 	damaged  atomic.Bool               // a table has failed since the last poll
 	reported atomic.Pointer[time.Time] // when progress was last logged
-}
-
-// indexTask identifies a task of the indexer. Each has its own retry backoff.
-type indexTask struct {
-	name  string
-	group *replica.Group // nil if it concerns all
 }
 
 // open prepares the index. It does not touch the disk.
@@ -85,7 +86,8 @@ func (x *indexer) open(o *Options, memory ceiling, urgency func() float64) {
 	})
 	x.free = func() (int64, error) { return o.FS.Free(o.Dir) }
 	x.reclaimer = reclaimer{groups: x.groups, free: x.free, compact: x.compact, spaces: make(map[uint32]indexSpace)}
-	x.spilled, x.failing = make(map[uint32]int64), make(map[indexTask]*backoff.Cooldown)
+	x.tasks, x.merging, x.mergesDue = newIndexTasks(x.log), make(chan struct{}, 1), make(chan struct{}, 1)
+	x.maxSpillMerge = int64(o.CacheStreams) * entryBytes
 	x.cache = group.NewCache(&stream.Index{Tables: x.tables, Batch: min(o.CacheStreams, maxBatch), Progress: x.progress, Fits: memory.fitsState}, o.CacheStreams)
 	x.maxSaved = o.Budgets.Replay
 }
@@ -100,8 +102,8 @@ func (x *indexer) progress(group uint32, streams int) {
 // run works until ctx ends. All replicas that have a snapshot on disk must be open.
 func (x *indexer) run(ctx context.Context) {
 	for cleaned := false; ctx.Err() == nil; {
-		began, check := time.Now(), indexCheck
-		cleaned = cleaned || x.try(ctx, indexTask{name: "delete the tables of earlier starts"}, x.tables.Clean)
+		x.tasks.begin()
+		cleaned = cleaned || x.tasks.try(ctx, indexTask{name: "delete the tables of earlier starts"}, x.tables.Clean)
 		x.cache.ResetBaseline()
 		x.store.flusher.Kick() // the bytes of many small streams may be due
 		x.heal(ctx)
@@ -109,20 +111,14 @@ func (x *indexer) run(ctx context.Context) {
 		x.upgrade(ctx)
 		for _, g := range x.groups.All() {
 			if x.saveDue(g) {
-				x.try(ctx, indexTask{"take a snapshot", g}, func() error { return x.saveGroup(ctx, g) })
+				x.tasks.try(ctx, indexTask{"take a snapshot", g}, func() error { return x.saveGroup(ctx, g) })
 			}
 		}
-		x.try(ctx, indexTask{name: "delete unused tables"}, x.tables.Sweep)
+		x.tasks.try(ctx, indexTask{name: "delete unused tables"}, x.tables.Sweep)
+		dirty.Wake(x.mergesDue)
+		check := x.tasks.end()
 		if x.lowOnSpace() {
-			x.try(ctx, indexTask{name: "free space"}, func() error { return x.reclaimer.reclaim(ctx) })
-			check = reclaimCheck
-		}
-		for task, cooldown := range x.failing {
-			if cooldown.Paused(began) {
-				check = min(check, time.Until(cooldown.Until))
-			} else { // it could have been repeated, and is no longer due
-				delete(x.failing, task)
-			}
+			check = min(check, reclaimCheck)
 		}
 		select {
 		case <-ctx.Done():
@@ -133,35 +129,13 @@ func (x *indexer) run(ctx context.Context) {
 	}
 }
 
-// try does a task, and reports whether it succeeded. One that fails is skipped for 1 to 30 s, while all others go on.
-func (x *indexer) try(ctx context.Context, task indexTask, do func() error) bool {
-	cooldown := cmp.Or(x.failing[task], &backoff.Cooldown{})
-	if ctx.Err() != nil || cooldown.Paused(time.Now()) {
-		return false
-	}
-	err := do()
-	if err == nil || ctx.Err() != nil {
-		delete(x.failing, task)
-		return err == nil
-	}
-	x.failing[task] = cooldown
-	if cooldown.Fail(time.Now()) {
-		log := x.log
-		if task.group != nil {
-			log = log.With("group", task.group.ID)
-		}
-		log.Warn("cannot update the stream index; trying again", "task", task.name, "error", err)
-	}
-	return false
-}
-
 // heal triggers the repair of damaged replicas, which runs before they apply their next entry.
 func (x *indexer) heal(ctx context.Context) {
 	if !x.damaged.Swap(false) {
 		return
 	}
 	for _, g := range x.groups.All() {
-		intact := x.try(ctx, indexTask{"repair", g}, func() error {
+		intact := x.tasks.try(ctx, indexTask{"repair", g}, func() error {
 			if !g.Raft.Heal() {
 				return nil
 			}
@@ -189,10 +163,16 @@ func (x *indexer) shrinkCache(ctx context.Context) {
 	}
 	order := slices.SortedFunc(slices.Values(x.groups.All()), func(a, b *replica.Group) int { return cmp.Compare(loads[b], loads[a]) })
 	for _, g := range order {
-		if loads[g] > 0 && x.cache.Full() && x.try(ctx, indexTask{"spill", g}, func() error { return x.spill(g, false) }) {
-			x.spilled[g.ID] += excess[g]
+		if loads[g] > 0 && x.cache.Full() && x.tasks.try(ctx, indexTask{"spill", g}, func() error { return x.spill(g) }) {
+			x.spilled.Store(g.ID, x.spilledExcess(g)+excess[g])
 		}
 	}
+}
+
+func (x *indexer) spilledExcess(g *replica.Group) int64 {
+	stored, _ := x.spilled.Load(g.ID)
+	bytes, _ := stored.(int64)
+	return bytes
 }
 
 // movable returns how many entries of a group may change at once without taking the space for rewriting an index. Each may be written
@@ -216,36 +196,20 @@ func (x *indexer) movable(id uint32) int {
 // compact deletes the tables that a replica has replaced. With rewrite it first replaces all of them.
 func (x *indexer) compact(ctx context.Context, g *replica.Group, rewrite bool) error {
 	if rewrite {
-		if err := x.spill(g, true); err != nil {
+		if err := x.rewrite(ctx, g); err != nil {
 			return err
 		}
 	}
 	return errors.Join(x.saveGroup(ctx, g), x.tables.Sweep())
 }
 
-// spill moves a replica's idle entries to the index, or rewrites the index if it has one.
-func (x *indexer) spill(g *replica.Group, rewrite bool) error {
+// spill moves a replica's idle entries to the index. It leaves large tables to runMerges.
+func (x *indexer) spill(g *replica.Group) error {
 	x.spilling.Lock()
 	defer x.spilling.Unlock()
-	r, published := g.Engine.Replica(), uint64(math.MaxUint64)
-	if x.store.roots != nil {
-		published = r.Backlog().Checkpoint()
-	}
-	needed := true
-	if rewrite {
-		r.Maintain(func(m *stream.Machine) {
-			m.DropTombstones(published)
-			needed = m.HasTables()
-		})
-	}
-	if !needed {
-		return nil
-	}
-	o := stream.SpillOptions{Published: published, Rewrite: rewrite}
-	if free, err := x.free(); err == nil {
-		o.MaxMergeBytes = max(free/2, 1) // the rest is the journal's
-	}
-	return r.Spill(o)
+	o := x.spillOptions(g)
+	o.MaxMergeBytes, o.Leave = min(cmp.Or(o.MaxMergeBytes, math.MaxInt64), x.maxSpillMerge), x.beingMerged
+	return g.Engine.Replica().Spill(o)
 }
 
 // upgrade raises the feature version of the groups that have tables, which snapshots can name from version 2 on. Otherwise
@@ -257,7 +221,7 @@ func (x *indexer) upgrade(ctx context.Context) {
 			g.View(func(m *stream.Machine) { has = m.HasTables() })
 		}
 		if has {
-			x.try(ctx, indexTask{"raise the feature version", g}, func() error { return x.proposeNoop(ctx, g) })
+			x.tasks.try(ctx, indexTask{"raise the feature version", g}, func() error { return x.proposeNoop(ctx, g) })
 		}
 	}
 }
@@ -281,7 +245,7 @@ func (x *indexer) save(ctx context.Context) (err error) {
 // saveDue reports whether a group's tables differ much from those that its last snapshot names.
 func (x *indexer) saveDue(g *replica.Group) bool {
 	rows := g.Raft.Unsaved()
-	return rows >= saveRows || rows > 0 && x.spilled[g.ID] >= saveBytes || g.Raft.Replaced() >= saveBytes || x.behindStore(g) || x.savesFlushed(g)
+	return rows >= saveRows || rows > 0 && x.spilledExcess(g) >= saveBytes || g.Raft.Replaced() >= saveBytes || x.behindStore(g) || x.savesFlushed(g)
 }
 
 func (x *indexer) saveGroup(ctx context.Context, g *replica.Group) error {
@@ -295,7 +259,7 @@ func (x *indexer) saveGroup(ctx context.Context, g *replica.Group) error {
 	if c := x.store.get(g.ID); c != nil {
 		c.saved.Store(index)
 	}
-	delete(x.spilled, g.ID)
+	x.spilled.Delete(g.ID)
 	return nil
 }
 

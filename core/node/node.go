@@ -327,7 +327,7 @@ func (n *Node) startWorkers() {
 		}
 	}
 	if n.Durable() {
-		workers = append(workers, n.indexer.run)
+		workers = append(workers, n.indexer.run, n.indexer.runMerges)
 	}
 	for _, c := range n.journal.compactors {
 		workers = append(workers, func(ctx context.Context) { c.Run(ctx, n.journal.logs) })

@@ -19,8 +19,8 @@ const (
 )
 
 // reclaimer frees the space of deleted streams in the index while the disk is short of it. Otherwise that waits for a merge of the
-// oldest table, or for the daily scrub. The journal keeps enough space free for it: see largestIndex. Only the indexer's
-// goroutine uses it.
+// oldest table, or for the daily scrub. The journal keeps enough space free for it: see largestIndex. Only
+// indexer.runMerges uses it.
 type reclaimer struct {
 	groups  *replica.Set
 	free    func() (int64, error)

@@ -195,7 +195,7 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group, p *scrubPro
 	}
 	index, splitting := g.Raft.Applied(), g.Engine.Replica().Child() != nil
 	if !rewritten {
-		rewrite = s.indexer.spill(g, true)
+		rewrite = s.indexer.rewrite(ctx, g)
 		p.rewritten[weak.Make(g)] = digests == nil && rewrite == nil
 	}
 	if err := errors.Join(digests, rewrite, g.Raft.DiscardLog(ctx, index)); err != nil || !splitting {

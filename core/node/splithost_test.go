@@ -79,7 +79,7 @@ func TestIdleStreamsAreCountedBeforeASplit(t *testing.T) {
 	onTrio(t, nil, func(t *testing.T, c *trio) {
 		writeIdle(t, c.peers[0].Node)
 		for _, p := range c.peers {
-			if err := p.indexer.spill(p.groups.Get(1), false); err != nil {
+			if err := p.indexer.spill(p.groups.Get(1)); err != nil {
 				t.Fatal(err)
 			}
 		}

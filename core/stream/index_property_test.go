@@ -111,9 +111,14 @@ func (c *memoryCursor) Close() error { return c.table.err }
 // spill ends the spill in progress, or begins one. So commands, cuts and splits come in between.
 func (x *experiment) spill(t *rapid.T) {
 	if x.spilling == nil {
-		x.spilling = x.machine.BeginSpill(SpillOptions{
-			Published: rapid.SampledFrom([]uint64{x.base.Index, 1 << 60}).Draw(t, "published"), Rewrite: rapid.IntRange(0, 3).Draw(t, "rewrite") == 0,
-		})
+		o := x.spillOptions(t)
+		switch {
+		case x.merging != nil && rapid.IntRange(0, 3).Draw(t, "leave") > 0:
+			o.Leave = x.merging.Newest()
+		case x.machine.HasTables() && rapid.IntRange(0, 3).Draw(t, "leave") == 0:
+			o.Leave = x.machine.NewestTable()
+		}
+		x.spilling = x.machine.BeginSpill(o)
 		agree(t, x.spilling.Write(), nil)
 		if rapid.Bool().Draw(t, "later") {
 			return
@@ -121,6 +126,22 @@ func (x *experiment) spill(t *rapid.T) {
 	}
 	x.machine.EndSpill(x.spilling)
 	x.spilling = nil
+}
+
+func (x *experiment) spillOptions(t *rapid.T) SpillOptions {
+	return SpillOptions{
+		Published: rapid.SampledFrom([]uint64{x.base.Index, 1 << 60}).Draw(t, "published"), Rewrite: rapid.IntRange(0, 3).Draw(t, "rewrite") == 0,
+	}
+}
+
+// merge ends the merge in progress, or begins one. Even a spill that ignores it must do no harm.
+func (x *experiment) merge(t *rapid.T) {
+	if x.merging != nil {
+		x.machine.EndMerge(x.merging)
+		x.merging = nil
+	} else if x.merging = x.machine.BeginMerge(x.spillOptions(t)); x.merging != nil {
+		agree(t, x.merging.Write(t.Context()), nil)
+	}
 }
 
 // restart replaces the machine by what a snapshot of it gives.

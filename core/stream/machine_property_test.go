@@ -62,6 +62,7 @@ func (x *experiment) steps() map[string]func(*rapid.T) {
 		"shrink":   func(t *rapid.T) { x.machine.Shrink(rapid.Int64Range(1, 500).Draw(t, "target")) },
 		"spill":    x.spill,
 		"spill2":   x.spill,
+		"merge":    x.merge,
 		"restart":  x.restart,
 		"jump":     x.jump,
 		"correct":  x.correct,
@@ -95,6 +96,7 @@ type replicas struct {
 	entries  map[Name][]byte // of streams, in the manifest
 	base     Base            // what the manifest is
 	spilling *Spill          // written, and not yet taken over
+	merging  *Merge          // likewise
 
 	preparing *SplitPreparation // begun, and not yet scanned
 

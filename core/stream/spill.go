@@ -11,20 +11,31 @@ import (
 // I/O while the machine applies further commands, and Machine.EndSpill installs the result. A machine has at most one
 // spill at a time.
 type Spill struct {
-	SpillOptions
+	tableWriter
 	owner          *Machine
 	from           *streamSet
-	group          uint32
 	skipOldEntries bool // no cached entry replaces one that has secondary keys, so the old entries need not be read
 
-	idle       []idleEntry // sorted by name
-	written    bool
-	next       *layers
-	created    tableRefs // reference to the new table
-	stampFloor uint64
+	idle    []idleEntry // sorted by name
+	written bool
+	next    *layers
+	created tableRefs // reference to the new table
 }
 
-// SpillOptions configure a Spill.
+// tableWriter writes the new table of a Spill or a Merge.
+type tableWriter struct {
+	SpillOptions
+	index      *Index
+	disk       *layers // as of the beginning
+	group      uint32
+	stampFloor uint64 // of the newest tombstone that was dropped
+}
+
+func (m *Machine) newTableWriter(o SpillOptions) tableWriter {
+	return tableWriter{SpillOptions: o, index: m.streams.index, disk: m.streams.disk, group: m.Group()}
+}
+
+// SpillOptions configure a Spill or a Merge.
 type SpillOptions struct {
 	// Published is a log index. The group's latest checkpoint includes all changes up to that index. The spill keeps
 	// the tombstones of streams that were deleted later, because the next checkpoint must still record those deletions.
@@ -36,6 +47,9 @@ type SpillOptions struct {
 	// one new table, so for a time the merged tables are on disk twice. Their total size may be at most MaxMergeBytes bytes.
 	// There is no limit if MaxMergeBytes is 0 or Rewrite is set.
 	MaxMergeBytes int64
+	// If Leave is a table of the index, a spill merges neither it nor any older one. With Rewrite it then only hides their outdated
+	// entries, and a Merge with Rewrite removes them.
+	Leave Table
 }
 
 // idleEntry is the entry that an idle stream had in the cache when a spill began. EndSpill drops the entry from the
@@ -74,11 +88,14 @@ func (m *Machine) EachTable(visit func(t Table, rows int)) {
 	}
 }
 
+// NewestTable returns the newest table of the index. The machine must have one.
+func (m *Machine) NewestTable() Table { return m.streams.disk.stack[0].Table }
+
 // BeginSpill prepares a Spill, which moves the entries of all idle streams to the index. BeginSpill itself takes
 // constant time. The machine must have an index.
 func (m *Machine) BeginSpill(o SpillOptions) *Spill {
 	m.generation++
-	return &Spill{SpillOptions: o, owner: m, from: m.streams.frozen(), group: m.Group()}
+	return &Spill{tableWriter: m.newTableWriter(o), owner: m, from: m.streams.frozen()}
 }
 
 type row struct{ key, value []byte }
@@ -94,7 +111,7 @@ func (p *Spill) Write() error {
 	}
 	stack := p.from.disk.all()
 	n, total := 0, len(rows)
-	for size := int64(0); n < len(stack); n++ {
+	for size := int64(0); n < len(stack) && stack[n].Table != p.Leave; n++ {
 		size += stack[n].Size()
 		if !p.Rewrite && (stack[n].rows > mergeRatio*total || p.MaxMergeBytes != 0 && size > p.MaxMergeBytes) {
 			break
@@ -103,7 +120,7 @@ func (p *Spill) Write() error {
 	}
 	kept := stack[n:]
 	if total > 0 {
-		merged, err := p.merge(rows, stack[:n], total, len(kept) == 0)
+		merged, err := p.merge(rows, stack[:n], total, len(kept) == 0, func() error { return nil })
 		if err != nil {
 			return err
 		}
@@ -182,9 +199,11 @@ func appendChange(rows []row, old, next *state) []row {
 // oldest is true if the new table will be the oldest one in the index. Its tombstones then have no older rows to hide,
 // so merge drops them, except those from after log index p.Published. The next checkpoint must still record those
 // deletions.
-func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged layer, err error) {
+//
+// It stops at the first error of proceed.
+func (p *tableWriter) merge(rows []row, stack []layer, total int, oldest bool, proceed func() error) (merged layer, err error) {
 	merged.group = p.group
-	merged.Table, err = p.from.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
+	merged.Table, err = p.index.Tables.Write(total, func(add func(key, value []byte) error) (err error) {
 		write := func(key, value []byte) {
 			stamp, absent := uint64(0), len(value) == 0
 			if key[0] == keyEntry {
@@ -198,7 +217,8 @@ func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged
 				merged.rows, merged.newest, err = merged.rows+1, max(merged.newest, stamp), add(key, value)
 			}
 		}
-		failed := p.from.disk.merge(stack, nil, nil, func(key, value []byte, in *layer) bool {
+		failed := p.disk.merge(stack, nil, nil, func(key, value []byte, in *layer) bool {
+			err = proceed()
 			hidden := false
 			for ; len(rows) > 0 && bytes.Compare(rows[0].key, key) <= 0; rows = rows[1:] {
 				hidden = bytes.Equal(rows[0].key, key)
@@ -206,7 +226,7 @@ func (p *Spill) merge(rows []row, stack []layer, total int, oldest bool) (merged
 			}
 			if err == nil && !hidden && key[0] == keyEntry && in.group != p.group {
 				var s *state
-				if s, err = p.from.disk.decode(in, nameOf(key), value, nil); err == nil {
+				if s, err = p.disk.decode(in, nameOf(key), value, nil); err == nil {
 					value = s.appendRow(nil)
 				}
 			}
