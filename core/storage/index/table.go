@@ -25,6 +25,7 @@ type table struct {
 	file    *file
 	opened  sync.WaitGroup
 	reader  *sstable.Reader // nil after a failure to open it
+	paged   pagedFilter
 	failure atomic.Pointer[error]
 }
 
@@ -64,6 +65,7 @@ func (s *Store) attach(t *table, f vfs.File) error {
 		return err
 	}
 	t.values = int64(properties.RawValueSize)
+	t.paged = newPagedFilter(&properties, content)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entry.reader, entry.size = t.reader, size
@@ -153,6 +155,9 @@ func (t *table) Fail(cause error) error {
 // Get implements stream.Table.
 func (t *table) Get(key []byte) (value []byte, found bool, err error) {
 	t.store.count.Reads.Add(1)
+	if t.excludes(key) {
+		return nil, false, nil
+	}
 	c := t.cursor(nil)
 	if c.rows != nil {
 		if row := c.rows.SeekPrefixGE(key, key, 0); row != nil && bytes.Equal(row.K.UserKey, key) {
@@ -160,6 +165,15 @@ func (t *table) Get(key []byte) (value []byte, found bool, err error) {
 		}
 	}
 	return value, found, c.Close()
+}
+
+// excludes asks the paged filter. It leaves it to a cursor to report that the table has failed or is closed.
+func (t *table) excludes(key []byte) bool {
+	if t.paged.pages == 0 || t.Err() != nil || t.enter() != nil {
+		return false
+	}
+	defer t.leave()
+	return t.paged.excludes(key)
 }
 
 // Scan implements stream.Table.

@@ -12,8 +12,8 @@ import (
 	"ursula/core/storage/vfs"
 )
 
-// filterRows is the number of rows up to which a table gets a Bloom filter. A filter is read in one piece, so those of large
-// tables would crowd everything else out of the cache. A lookup there reads one block instead.
+// filterRows is the number of rows up to which a table gets Pebble's Bloom filter. That is read in one piece, so those of large
+// tables would crowd everything else out of the cache. They get a paged filter instead.
 const filterRows = 1 << 18
 
 // rowBytes is about the size of a row.
@@ -71,10 +71,11 @@ func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) err
 		TableFormat: sstable.TableFormatPebblev6, Compression: sstable.SnappyCompression, DisableValueBlocks: true,
 		BlockSize: 4 << 10, IndexBlockSize: 16 << 10,
 	}
-	if rows <= filterRows {
-		options.FilterPolicy = filter
-	}
 	out := &writable{to: bufio.NewWriterSize(to, min(4<<10+rowBytes*rows, 256<<10))}
+	options.FilterPolicy = filter
+	if rows > filterRows {
+		options.FilterPolicy = newPagedFilterWriter(rows, out)
+	}
 	w := sstable.NewWriter(out, options)
 	err = fill(func(key, value []byte) error {
 		if err := out.failure.Load(); err != nil {
