@@ -80,3 +80,24 @@ func (m *Machine) mustGet(t *testing.T, i int) *state {
 	}
 	return s
 }
+
+func TestLoadingASnapshotWritesEachEntryFewTimes(t *testing.T) {
+	const batch, streams = 4, 3000 // as many batches as 10 million streams make
+	from, _ := idleGroup(t, streams)
+	var snapshot bytes.Buffer
+	if _, err := from.Freeze().WriteTo(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	index := newIndex(batch)
+	m, err := index.ReadSnapshot(&snapshot)
+	if err != nil {
+		t.Fatal(err)
+	}
+	written := 0
+	for _, table := range index.Tables.(*memoryTables).all {
+		written += len(table.rows)
+	}
+	if times, tables := float64(written)/(2*streams), len(m.streams.disk.stack); times > 5.5 || tables > 15 {
+		t.Errorf("each row was written %.1f times, and there are %d tables", times, tables)
+	}
+}

@@ -14,6 +14,7 @@ type Spill struct {
 	tableWriter
 	owner          *Machine
 	from           *streamSet
+	bulk           bool // many more spills follow; see bulkTables
 	skipOldEntries bool // no cached entry replaces one that has secondary keys, so the old entries need not be read
 
 	idle    []idleEntry // sorted by name
@@ -110,14 +111,7 @@ func (p *Spill) Write() error {
 		return err
 	}
 	stack := p.from.disk.all()
-	n, total := 0, len(rows)
-	for size := int64(0); n < len(stack) && stack[n].Table != p.Leave; n++ {
-		size += stack[n].Size()
-		if !p.Rewrite && (stack[n].rows > mergeRatio*total || p.MaxMergeBytes != 0 && size > p.MaxMergeBytes) {
-			break
-		}
-		total += stack[n].rows
-	}
+	n, total := p.toMerge(stack, len(rows))
 	kept := stack[n:]
 	if total > 0 {
 		merged, err := p.merge(rows, stack[:n], total, len(kept) == 0, func() error { return nil })
@@ -146,6 +140,31 @@ func (p *Spill) Write() error {
 // Table sizes thus grow geometrically. So the number of tables is logarithmic in the number of streams, and so is the
 // number of times that an entry is rewritten.
 const mergeRatio = 2
+
+// bulkTables is how many existing tables a spill of bulk work merges at once, or else none. That leaves about twice as many tables, but
+// writes each entry little more than half as often. Later spills and merges make up for it.
+const bulkTables = 3
+
+// toMerge returns how many of the newest tables the spill merges with its own rows, and how many rows that makes.
+func (p *Spill) toMerge(stack []layer, rows int) (n, total int) {
+	total = rows
+	if p.bulk {
+		for n+bulkTables <= len(stack) && stack[n+bulkTables-1].rows <= mergeRatio*total {
+			for range bulkTables {
+				n, total = n+1, total+stack[n].rows
+			}
+		}
+		return n, total
+	}
+	for size := int64(0); n < len(stack) && stack[n].Table != p.Leave; n++ {
+		size += stack[n].Size()
+		if !p.Rewrite && (stack[n].rows > mergeRatio*total || p.MaxMergeBytes != 0 && size > p.MaxMergeBytes) {
+			break
+		}
+		total += stack[n].rows
+	}
+	return n, total
+}
 
 // changes finds the cached entries of idle streams, and saves them in p.idle. It returns the rows that the spill must
 // write to bring the index up to date, sorted by key.
@@ -322,7 +341,7 @@ func (m *Machine) spillBatch() error {
 		return t.broken
 	}
 	p := m.BeginSpill(SpillOptions{Published: math.MaxUint64})
-	p.skipOldEntries = !t.mayOutdateSecondaryKeys()
+	p.bulk, p.skipOldEntries = true, !t.mayOutdateSecondaryKeys()
 	err := p.Write()
 	m.EndSpill(p)
 	if err != nil {
