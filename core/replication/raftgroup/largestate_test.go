@@ -1,6 +1,8 @@
 package raftgroup_test
 
 import (
+	"bytes"
+	"context"
 	"io"
 	"math"
 	"strings"
@@ -126,5 +128,30 @@ func TestALeaderKnowsWhenAFollowerNeedsItsLog(t *testing.T) {
 		want(true, "b receives the snapshot")
 		time.Sleep(2 * time.Minute)
 		want(false, "b has caught up")
+	})
+}
+
+func TestAnotherVoterLeadsDuringALongRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c *cluster
+		var repaired atomic.Bool
+		c = largeGroup(t, nil, raftgroup.Repair{
+			Peer: func(ctx context.Context, node string, from uint64) (io.ReadCloser, error) {
+				time.Sleep(2 * time.Minute)
+				var state bytes.Buffer
+				return io.NopCloser(&state), c.node(node).WriteState(ctx, from, &state)
+			},
+			Done: func() { repaired.Store(true) },
+		})
+		defer c.close()
+		damageIndex(t, c.node("a").Replica())
+		go func() { _, _ = c.node("a").Propose(t.Context(), appended("v1/a", "1")) }()
+		time.Sleep(20 * time.Second)
+		_, leader := c.leader("b", "c")
+		if propose(t, leader, *appended("v1/a", "2")); repaired.Load() {
+			t.Error("the append has waited for the repair")
+		}
+		time.Sleep(3 * time.Minute)
+		c.agree("12")
 	})
 }

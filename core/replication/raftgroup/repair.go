@@ -119,6 +119,9 @@ func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.
 
 var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
 
+// longRepair is the size of an index whose repair takes longer than an election. A leader resigns before it, or the group's writes would wait.
+const longRepair = 64 << 20
+
 // repair tries to repair the state, so that the log entry at index can be applied. It reports whether it succeeded.
 // What happens after a failure depends on the group:
 //   - If the group has other voters, repair drops the entry (see drop). A later repair can copy a peer's state that includes the entry.
@@ -136,6 +139,9 @@ func (m *machine) repair(cause error, index uint64) bool {
 	}
 	if m.dropped == 0 {
 		o.Logger.Error("the stream index "+problem+"; the replica pauses until it is repaired", "group", o.Group, "error", cause)
+	}
+	if e.replica.IndexBytes() > longRepair && len(e.otherVoters()) > 0 {
+		e.owner.Resign()
 	}
 	defer e.repairPause.begin()()
 	defer o.Pacer.Hurry()()
