@@ -40,6 +40,7 @@ type memoryTable struct {
 	damaged bool // the next read notices
 	err     error
 	reads   int // rows
+	gets    int
 	refs    int
 }
 
@@ -82,6 +83,7 @@ func (t *memoryTable) from(key []byte) []row {
 
 func (t *memoryTable) Get(key []byte) ([]byte, bool, error) {
 	t.reads++
+	t.gets++
 	if rows := t.from(key); len(rows) > 0 && bytes.Equal(rows[0].key, key) {
 		return rows[0].value, true, nil
 	}

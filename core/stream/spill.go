@@ -169,7 +169,12 @@ func (p *Spill) toMerge(stack []layer, rows int) (n, total int) {
 // changes finds the cached entries of idle streams, and saves them in p.idle. It returns the rows that the spill must
 // write to bring the index up to date, sorted by key.
 func (p *Spill) changes() (rows []row, err error) {
-	none := &state{absent: true}
+	old := oldKeys{disk: p.from.disk}
+	if p.bulk && !p.skipOldEntries {
+		if err := old.readAhead(p.from); err != nil {
+			return nil, err
+		}
+	}
 	tree(&p.from.cache).Scan(func(_ Name, s *state) bool {
 		next := s
 		switch {
@@ -183,12 +188,12 @@ func (p *Spill) changes() (rows []row, err error) {
 		default:
 			return true
 		}
-		old := none
+		var outdated [][]byte
 		if !p.skipOldEntries {
-			old, err = p.from.disk.get(s.name)
+			outdated, err = old.of(s.name)
 		}
 		if err == nil {
-			rows = appendChange(rows, old, next)
+			rows = appendChange(rows, outdated, next)
 		}
 		return err == nil
 	})
@@ -197,14 +202,14 @@ func (p *Spill) changes() (rows []row, err error) {
 }
 
 // appendChange appends the index rows that replace the old version of a stream entry by the next one: the entry itself,
-// its secondary keys, and tombstones for the secondary keys that it no longer has.
-func appendChange(rows []row, old, next *state) []row {
+// its secondary keys, and tombstones for those of the old version that it no longer has.
+func appendChange(rows []row, old [][]byte, next *state) []row {
 	rows = append(rows, row{entryKey(next.name), next.appendRow(make([]byte, 0, 128+len(next.name)))})
 	keys := next.secondaryKeys()
 	for _, key := range keys {
 		rows = append(rows, row{key, []byte{1}})
 	}
-	for _, key := range old.secondaryKeys() {
+	for _, key := range old {
 		if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
 			rows = append(rows, row{key, nil})
 		}
