@@ -37,6 +37,7 @@ const (
 	handOffTime     = 30 * time.Second // for a leader to notice that it cannot write a checkpoint, and to be replaced
 	journalSegments = 20               // of each shard: 17, and one each for an idle shard, a large append and a snapshot
 	stalledJournal  = 4                // times as many, on a node with a group that cannot take snapshots
+	gracePerIndex   = 4                // times its index more, on a leader whose follower lags
 )
 
 func progressKinds() []string { return []string{checkedCheckpoint, checkedDeletion, checkedJournal} }
@@ -281,6 +282,9 @@ func (p *progress) checkJournals() error {
 		if s.hasDamage() {
 			limit *= stalledJournal
 		}
+		if len(p.Nodes()) > 1 {
+			limit += gracePerIndex * s.bytesIn(datadir.IndexPath(s.Config.Data))
+		}
 		switch since, long := p.long[process]; {
 		case size <= limit:
 			if delete(p.long, process); size > limit/2 {
@@ -305,9 +309,11 @@ func (s *Server) hasSoundDisk() bool {
 	return len(s.diskFaults) == 0 && err == nil && free >= volumeBytes
 }
 
-// journalBytes returns the size of the files in the journal's directory.
-func (s *Server) journalBytes() (total int64) {
-	files, dir := s.FS(), datadir.JournalPath(s.Config.Data)
+func (s *Server) journalBytes() int64 { return s.bytesIn(datadir.JournalPath(s.Config.Data)) }
+
+// bytesIn returns the size of the files in a directory.
+func (s *Server) bytesIn(dir string) (total int64) {
+	files := s.FS()
 	names, _ := files.List(dir)
 	for _, name := range names {
 		size, _ := files.Stat(path.Join(dir, name)) // 0 if it is gone
