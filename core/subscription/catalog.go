@@ -70,11 +70,13 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 	defer a.release()
 	d, err := c.load(ctx, head.ID, a)
 	if errors.Is(err, ErrNotFound) {
-		create := func(ctx context.Context) error { return c.create(ctx, head, explicit, scope) }
+		create := func(ctx context.Context, wanted func() bool) error {
+			return c.create(ctx, head, explicit, scope, wanted)
+		}
 		if lists(head.Config) {
 			return true, c.creations.run(ctx, head, create)
 		}
-		return true, create(ctx)
+		return true, create(ctx, always)
 	}
 	defer c.inbox.changed(head.ID) // an earlier attempt with an unknown outcome may have created it
 	switch {
@@ -89,7 +91,7 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 	return false, c.commit(ctx, d)
 }
 
-func (c catalog) create(ctx context.Context, head wake.Subscription, explicit []string, scope Scope) error {
+func (c catalog) create(ctx context.Context, head wake.Subscription, explicit []string, scope Scope, wanted func() bool) error {
 	// Reconcile the subscription whatever the outcome: streams may be created before the commit, and an unknown outcome may have been a success.
 	defer c.inbox.changed(head.ID)
 	a := &allowance{memory: c.memory}
@@ -114,6 +116,9 @@ func (c catalog) create(ctx context.Context, head wake.Subscription, explicit []
 	}
 	if err != nil {
 		return err
+	}
+	if !wanted() {
+		return stream.ErrMetadataConflict // a request that has joined since begins again
 	}
 	return c.commit(ctx, d)
 }

@@ -13,8 +13,9 @@ import (
 // creations runs the creations that list a pattern. That may take longer than a client waits, so they outlast their
 // requests, and a retry waits for the one under way. Methods may be called concurrently.
 type creations struct {
-	ctx   context.Context // ends when the manager closes
-	tasks sync.WaitGroup
+	ctx      context.Context // ends when the manager closes
+	metadata Metadata
+	tasks    sync.WaitGroup
 
 	mu   sync.Mutex
 	byID map[string]*creation
@@ -23,6 +24,7 @@ type creations struct {
 // creation is one that is under way, or whose refusal no client has got yet.
 type creation struct {
 	head   wake.Subscription
+	term   uint64 // in which this node led the subscription's group when it began
 	cancel context.CancelFunc
 	done   chan struct{}
 	err    error // final once done is closed
@@ -40,12 +42,18 @@ const (
 	maxCreations = 256
 )
 
+// createFunc creates a subscription, unless wanted is false just before the commit.
+type createFunc func(ctx context.Context, wanted func() bool) error
+
+// always is the condition of a creation that ends with its request.
+func always() bool { return true }
+
 // run calls create for a subscription that does not exist, or waits for an earlier call with the same configuration. It
 // returns stream.ErrMetadataConflict if another request has created the subscription.
-func (c *creations) run(ctx context.Context, head wake.Subscription, create func(context.Context) error) error {
+func (c *creations) run(ctx context.Context, head wake.Subscription, create createFunc) error {
 	x := c.join(head, create)
 	if x == nil {
-		return create(ctx)
+		return create(ctx, always)
 	}
 	select {
 	case <-x.done:
@@ -67,30 +75,31 @@ func (c *creations) run(ctx context.Context, head wake.Subscription, create func
 }
 
 // join returns the creation for which a request waits, or nil if the request has to do the work itself.
-func (c *creations) join(head wake.Subscription, create func(context.Context) error) *creation {
+func (c *creations) join(head wake.Subscription, create createFunc) *creation {
+	term := c.metadata.Term(Home(head.ID))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	x := c.byID[head.ID]
 	switch {
 	case x == nil:
-	case x.head.Hash == head.Hash && x.head.BucketCreated == head.BucketCreated:
+	case x.head.Hash == head.Hash && x.head.BucketCreated == head.BucketCreated && x.term == term:
 		if x.waiting++; x.abandon != nil {
 			x.abandon.Stop()
 		}
 		return x
 	case x.waiting > 0:
 		return nil
-	default: // its client has changed its mind
+	default: // its client has changed its mind, or another node has led meanwhile
 		c.forget(x)
 	}
-	if len(c.byID) >= maxCreations || c.ctx.Err() != nil {
+	if term == 0 || len(c.byID) >= maxCreations || c.ctx.Err() != nil {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
-	x = &creation{head: head, cancel: cancel, done: make(chan struct{}), waiting: 1}
+	x = &creation{head: head, term: term, cancel: cancel, done: make(chan struct{}), waiting: 1}
 	c.byID[head.ID] = x
 	c.tasks.Go(func() {
-		x.err = create(ctx)
+		x.err = create(ctx, func() bool { return c.wanted(x) })
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if !errors.Is(x.err, ErrLimit) { // a retry finds the subscription, or deserves another attempt
@@ -101,11 +110,24 @@ func (c *creations) join(head wake.Subscription, create func(context.Context) er
 	return x
 }
 
+// wanted reports whether a creation may commit. Without a request, it may do so only in the term in which it began,
+// because a deletion at another leader would not have ended it.
+func (c *creations) wanted(x *creation) bool {
+	term := c.metadata.Term(Home(x.head.ID))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return x.waiting > 0 || x.term == term && c.byID[x.head.ID] == x
+}
+
 // leave records that a request has ended before its creation.
 func (c *creations) leave(x *creation) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if x.waiting--; x.waiting == 0 && c.byID[x.head.ID] == x {
+	switch x.waiting--; {
+	case x.waiting > 0:
+	case c.byID[x.head.ID] != x:
+		x.cancel()
+	default:
 		x.abandon = time.AfterFunc(retryWindow, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
@@ -126,11 +148,12 @@ func (c *creations) forget(x *creation) {
 	}
 }
 
-// discard ends the creation of an id unless a request waits for it, so that it does not undo a deletion.
+// discard ends the creation of an id, so that it does not undo a deletion. If requests wait for it, it ends with them.
 func (c *creations) discard(ctx context.Context, id string) error {
 	c.mu.Lock()
 	x := c.byID[id]
 	if x == nil || x.waiting > 0 {
+		delete(c.byID, id)
 		c.mu.Unlock()
 		return nil
 	}

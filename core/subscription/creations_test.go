@@ -96,3 +96,39 @@ func TestAnAbandonedCreationEnds(t *testing.T) {
 		})
 	}
 }
+
+// The deletion reaches the new leader, which knows nothing of the creation.
+func TestAFormerLeadersCreationDoesNotUndoADeletion(t *testing.T) {
+	for _, leadsAgain := range []bool{false, true} {
+		withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
+			j.slowListing()
+			j.wantErr(j.createBriefly("jobs/*"), context.DeadlineExceeded)
+			j.metadata.Hide(subscription.Home("s"))
+			leader, err := subscription.Open(j.metadata, j.streams, subscription.Options{Sender: j.endpoint, Feed: j.feed})
+			j.check(err)
+			defer leader.Close()
+			j.check(leader.Delete(j.t.Context(), "s"))
+			if leadsAgain {
+				j.metadata.Hide()
+			}
+			time.Sleep(time.Minute)
+			_, err = j.Describe(j.t.Context(), "s")
+			j.wantErr(err, subscription.ErrNotFound)
+		})
+	}
+}
+
+// A proxy may end a request later than its client does.
+func TestACreationEndsWithItsRequestAfterADeletion(t *testing.T) {
+	withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
+		j.slowListing()
+		ended := make(chan error, 1)
+		go func() { ended <- j.createBriefly("jobs/*") }()
+		time.Sleep(100 * time.Millisecond)
+		j.check(j.Delete(j.t.Context(), "s"))
+		j.wantErr(<-ended, context.DeadlineExceeded)
+		time.Sleep(time.Minute)
+		_, err := j.Describe(j.t.Context(), "s")
+		j.wantErr(err, subscription.ErrNotFound)
+	})
+}

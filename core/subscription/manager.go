@@ -56,7 +56,8 @@ func Open(metadata Metadata, streams Streams, options Options) (*Manager, error)
 		buckets: &buckets{metadata, keys.NewRing(metadata), &options},
 		inbox:   &inbox{ctx: ctx, calls: make(chan func(*scheduler))},
 	}
-	m := &Manager{catalog: catalog{st, &creations{ctx: ctx, byID: make(map[string]*creation)}}, leases: leases{st}, store: st, cancel: cancel}
+	underWay := &creations{ctx: ctx, metadata: metadata, byID: make(map[string]*creation)}
+	m := &Manager{catalog: catalog{st, underWay}, leases: leases{st}, store: st, cancel: cancel}
 	m.tasks.Go(newScheduler(st, &m.tasks).run)
 	m.tasks.Go(m.patrol)
 	return m, nil
