@@ -277,7 +277,11 @@ func (s subscriptionStreams) List(ctx context.Context, prefix string, from subsc
 	all, asking := errgroup.WithContext(ctx)
 	for i, at := range groups[:len(pages)] {
 		all.Go(func() (err error) {
-			pages[i], err = s.groups.List(asking, at.Group, forward.List{Prefix: prefix, First: at.First, After: at.After})
+			q := forward.List{Prefix: prefix, First: at.First}
+			if from.After != nil {
+				q.After = &at.After
+			}
+			pages[i], err = s.groups.List(asking, at.Group, q)
 			return err
 		})
 	}

@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ursula/core/node/replica"
@@ -175,6 +178,25 @@ func TestAListingReachesTheStampOfItsFirstPage(t *testing.T) {
 		got, _, err := listPaths(t.Context(), n, "v1/", cursor.Reached)
 		if err != nil || !slices.Contains(got, "0") || len(cursor.Reached) > 0 && len(got) > 1 {
 			t.Errorf("the next listing has %v: %v", got, err)
+		}
+	})
+}
+
+// Correcting a clock revives a stream without changing it, if no command has recorded the expiry.
+func TestStampsDoNotPassAStreamThatAWrongClockHides(t *testing.T) {
+	var ahead atomic.Int64
+	tune := func(o *Options) { o.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) } }
+	onEachEngineWith(t, tune, func(t *testing.T, n *Node) {
+		job := creation("v1/job", octets)
+		job.Expiry = stream.Expiry{TTL: 3600}
+		mustCreate(t, n, job)
+		synctest.Wait()
+		ahead.Store(int64(2 * time.Hour))
+		first, reached, firstErr := listPaths(t.Context(), n, "v1/", wake.Stamps{})
+		ahead.Store(0)
+		next, _, err := listPaths(t.Context(), n, "v1/", reached)
+		if err = errors.Join(firstErr, err); err != nil || len(first)+len(next) == 0 {
+			t.Errorf("no listing has the stream: %v", err)
 		}
 	})
 }

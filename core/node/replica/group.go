@@ -255,7 +255,7 @@ func (g *Group) stamped(ctx context.Context, q forward.List) (listed forward.Lis
 	if g.Log != nil {
 		g.View(func(m *stream.Machine) { stamp = m.Stamp() })
 	}
-	if q.After == 0 || stamp == 0 {
+	if q.After == nil || stamp == 0 {
 		listed, err = g.Streams(ctx, q.Prefix, q.First, q.Limit)
 	} else {
 		listed, err = g.changed(q)
@@ -269,7 +269,7 @@ func (g *Group) changed(q forward.List) (forward.Listed, error) {
 	var listed forward.Listed // not a named result: an abandoned read may still write it
 	if _, err := g.awaitDisk(func() (err error) {
 		g.View(func(m *stream.Machine) {
-			listed.Streams, listed.Next = m.ListChanged(q.Prefix, q.First, q.After, MaxListed)
+			listed.Streams, listed.Next = m.ListChanged(q.Prefix, q.First, *q.After, MaxListed)
 			listed.Children, err = Children(m), m.Err()
 		})
 		return err

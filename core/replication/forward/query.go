@@ -76,8 +76,9 @@ type List struct {
 	Leftovers string `json:"leftovers,omitempty"`
 	ForksOf   string `json:"forks_of,omitempty"`
 
-	// After leaves out streams that have not changed after this Listed.Stamp (stream.Machine.ListChanged). Releases up to 0.7 ignore it.
-	After uint64 `json:"changed_after,omitempty"`
+	// After asks for the streams that have changed after this Listed.Stamp, which may be 0 (stream.Machine.ListChanged).
+	// Releases up to 0.7 ignore it.
+	After *uint64 `json:"changed_after,omitempty"`
 	// Names asks for Listed.Heads in place of a listing. Releases up to 0.7 ignore it, and answer without Heads.
 	Names []stream.Name `json:"names,omitempty"`
 	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it, and return all.

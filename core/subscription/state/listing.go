@@ -19,7 +19,9 @@ const minBookmarked = 1024
 // Cursor is where a listing of streams goes on. Its maps are not changed in place.
 type Cursor struct {
 	Groups []GroupCursor // that are not listed to the end; empty before the first step, and after the last
-	After  wake.Stamps   // streams that have not changed after these may be left out
+	// Streams that have not changed after these stamps may be left out. Unless the map is nil, expired streams are listed
+	// until a command records that: a corrected clock would revive them without a change, behind the bookmark.
+	After wake.Stamps
 	// Reached has the stamps at which the groups' listings began. It lacks groups whose log may go back, or whose members
 	// do not tell.
 	Reached wake.Stamps
@@ -75,7 +77,7 @@ func (b Backlog) BeginListing(m *Machine, since wake.Bookmark, allMarks func() (
 		if err != nil {
 			return b, err
 		}
-		b.suspended = &Listing{marks: marks, unseen: maps.Clone(marks), pruning: changes}
+		b.suspended = &Listing{Cursor: Cursor{After: wake.Stamps{}}, marks: marks, unseen: maps.Clone(marks), pruning: changes}
 	}
 	if changes {
 		b.Listing = &Listing{Cursor: Cursor{After: since.Stamps}, skippedCloses: since.SkippedCloses, bookmarks: true}
