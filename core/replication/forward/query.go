@@ -172,7 +172,7 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 }
 
 // listBytes is the size that is assumed for the response to a list request, when deciding whether a batch of such
-// requests is full (see planBytes).
+// requests is full (see planBytes). The size of the request is added, because the response repeats its names and keys.
 const listBytes = 64 << 10
 
 // List answers rpc.List, which carries one or more list requests. The requests run concurrently, and share one

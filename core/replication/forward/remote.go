@@ -131,7 +131,7 @@ func (r *Remote) List(ctx context.Context, l List) (Listed, error) {
 		return Listed{}, err
 	}
 	listAt := func(ctx context.Context, node string) (listed Listed, err error) {
-		answer, err := r.plans.lists.ask(ctx, node, payload, listBytes, time.Time{})
+		answer, err := r.plans.lists.ask(ctx, node, payload, listBytes+uint64(len(payload)), time.Time{})
 		if answer, err = answerBody(node, answer, err); err != nil {
 			return listed, err
 		}

@@ -180,3 +180,30 @@ func TestAFollowerAnswersForALateLeader(t *testing.T) {
 		})
 	}
 }
+
+// The transport refuses a call that is too large, and all requests in it would fail.
+func TestLargeListsDoNotAddUpInOneCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		answer := to(forward.NewServer(&fakeNode{groups: map[uint32]*fakeLocal{theGroup: newLocal("b", true)}}))
+		r := forward.NewRemote(theGroup, func(uint32) []string { return []string{"b"} }, forward.NewPlans(&fakeCalls{
+			answer: func(ctx context.Context, m message) ([]byte, error) {
+				if len(m.payload) > 2*size {
+					t.Errorf("a call has %d bytes", len(m.payload))
+				}
+				time.Sleep(time.Millisecond)
+				return answer(ctx, m)
+			},
+		}))
+		var asked sync.WaitGroup
+		for i := range byte(4) {
+			asked.Go(func() {
+				names := []stream.Name{stream.Name(bytes.Repeat([]byte{'a' + i}, size))}
+				if _, err := r.List(t.Context(), forward.List{Names: names}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		asked.Wait()
+	})
+}
