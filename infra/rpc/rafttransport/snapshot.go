@@ -136,7 +136,8 @@ func (t *Transport) acceptSnapshots() {
 	}
 }
 
-// receiveSnapshot lets Raft's main loop read the content from the stream.
+// receiveSnapshot lets Raft's main loop read the content from the stream. That loop casts no vote meanwhile, so the sender may pause
+// only for the usual time, whatever the size.
 func (t *Transport) receiveSnapshot(s idleLimited) {
 	defer s.Close()
 	g, request, err := t.readSnapshotRequest(s, s.RemoteAddr().String())
@@ -145,7 +146,6 @@ func (t *Transport) receiveSnapshot(s idleLimited) {
 		return
 	}
 	defer g.abortOnQuit(s)()
-	s.idle = rpc.StateIdle(s.idle, request.Size)
 	buggify.Delay("rafttransport: between receiving a snapshot request and passing it to Raft")
 	answered := make(chan raft.RPCResponse, 1)
 	content := &content{from: s, left: request.Size}

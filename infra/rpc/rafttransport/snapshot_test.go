@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"ursula/infra/rpc/rafttransport"
+	"ursula/infra/rpc/rafttransport/message"
 	"ursula/infra/rpc/transport"
 	"ursula/infra/rpc/transport/transporttest"
 )
@@ -150,6 +153,25 @@ func TestTheTransferOfALargeSnapshotOutlastsAPause(t *testing.T) {
 	if n := len(transporttest.Within(t, content)); n != first {
 		t.Errorf("%d bytes arrived", n)
 	}
+}
+
+// Raft's main loop reads the content, and casts no vote meanwhile. So a leader whose disk hangs must not hold it for long.
+func TestAFollowerGivesUpALargeSnapshotThatStops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		two := newNetwork().node(t, "2")
+		content := installing(two.Group(7))
+		leader, follower := net.Pipe()
+		defer leader.Close()
+		go two.ReceiveSnapshot(follower)
+		go func() { _, _ = io.Copy(io.Discard, leader) }()
+		request, err := message.Append([]byte{7, 0, 0, 0}, &raft.InstallSnapshotRequest{RPCHeader: header("1"), Term: 4, Size: 4 << 30})
+		if err := errors.Join(err, message.WriteRecord(leader, request)); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(time.Minute); len(content) == 0 {
+			t.Error("the follower still waits")
+		}
+	})
 }
 
 func TestQuitEndsATransferOnEitherSide(t *testing.T) {
