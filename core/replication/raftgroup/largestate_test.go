@@ -19,31 +19,41 @@ import (
 	"ursula/core/stream"
 )
 
-// inflated are tables that claim to have a gigabyte more than they do.
-type inflated struct{ stream.Tables }
+// inflated are tables that claim to have more bytes than they do.
+type inflated struct {
+	stream.Tables
+	by int64
+}
 
-type inflatedTable struct{ stream.Table }
+type inflatedTable struct {
+	stream.Table
+	by int64
+}
 
 func (s inflated) Write(rows int, fill func(func(key, value []byte) error) error) (stream.Table, error) {
 	t, err := s.Tables.Write(rows, fill)
-	return inflatedTable{t}, err
+	return inflatedTable{t, s.by}, err
 }
 
 func (s inflated) Open(id uint64, size int64) stream.Table {
-	return inflatedTable{s.Tables.Open(id, size-1<<30)}
+	return inflatedTable{s.Tables.Open(id, size-s.by), s.by}
 }
 
-func (t inflatedTable) Size() int64 { return t.Table.Size() + 1<<30 }
+func (t inflatedTable) Size() int64 { return t.Table.Size() + t.by }
 
 // largeGroup returns a group that a leads, and whose index there seems large. Its stream v1/a is empty.
 func largeGroup(t *testing.T, memory *raftgroup.Memory, repair raftgroup.Repair) *cluster {
+	return groupWithIndex(t, 1<<30, memory, repair)
+}
+
+func groupWithIndex(t *testing.T, size int64, memory *raftgroup.Memory, repair raftgroup.Repair) *cluster {
 	c := newTrailing(t, 4, "a", "b", "c")
 	c.create()
 	c.stop("a")
 	tables := index.New(index.Options{FS: faultfs.New(), Dir: "index"})
 	t.Cleanup(tables.Close)
 	o := &c.nodes["a"].options
-	o.Cache, o.Memory, o.Repair = group.NewCache(&stream.Index{Tables: inflated{tables}, Batch: 10}, 10), memory, repair
+	o.Cache, o.Memory, o.Repair = group.NewCache(&stream.Index{Tables: inflated{tables, size}, Batch: 10}, 10), memory, repair
 	a := c.restart("a")
 	c.leader()
 	c.settle()
@@ -70,12 +80,16 @@ func (c *cluster) slowTransfers(begun *atomic.Int32) {
 	})
 }
 
+func sharedMemory() *raftgroup.Memory {
+	return raftgroup.NewMemory(raftgroup.MemoryOptions{
+		Reads: 512 << 20, Scarce: func() bool { return false }, Fits: func(int64) error { return nil },
+	})
+}
+
 // The second group replaces its snapshot while it waits, and must not spend its turn on the old one.
 func TestLargeSnapshotsGoToANodeOneByOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		memory := raftgroup.NewMemory(raftgroup.MemoryOptions{
-			Reads: 512 << 20, Scarce: func() bool { return false }, Fits: func(int64) error { return nil },
-		})
+		memory := sharedMemory()
 		var begun [2]atomic.Int32
 		var groups [2]*cluster
 		for i := range groups {
@@ -131,27 +145,47 @@ func TestALeaderKnowsWhenAFollowerNeedsItsLog(t *testing.T) {
 	})
 }
 
-func TestAnotherVoterLeadsDuringALongRepair(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var c *cluster
-		var repaired atomic.Bool
-		c = largeGroup(t, nil, raftgroup.Repair{
-			Peer: func(ctx context.Context, node string, from uint64) (io.ReadCloser, error) {
-				time.Sleep(2 * time.Minute)
-				var state bytes.Buffer
-				return io.NopCloser(&state), c.node(node).WriteState(ctx, from, &state)
-			},
-			Done: func() { repaired.Store(true) },
-		})
-		defer c.close()
-		damageIndex(t, c.node("a").Replica())
-		go func() { _, _ = c.node("a").Propose(t.Context(), appended("v1/a", "1")) }()
-		time.Sleep(20 * time.Second)
-		_, leader := c.leader("b", "c")
-		if propose(t, leader, *appended("v1/a", "2")); repaired.Load() {
-			t.Error("the append has waited for the repair")
-		}
-		time.Sleep(3 * time.Minute)
-		c.agree("12")
+// slowlyRepaired returns a group in which a needs two minutes for the copy of a peer's state.
+func slowlyRepaired(t *testing.T, indexBytes int64, repaired *atomic.Bool) (c *cluster) {
+	return groupWithIndex(t, indexBytes, nil, raftgroup.Repair{
+		Peer: func(ctx context.Context, node string, from uint64) (io.ReadCloser, error) {
+			time.Sleep(2 * time.Minute)
+			var state bytes.Buffer
+			return io.NopCloser(&state), c.node(node).WriteState(ctx, from, &state)
+		},
+		Done: func() { repaired.Store(true) },
 	})
+}
+
+// The repair of a small index is long if it waits for those of other groups.
+//
+// While a group is quiet, a replica that is being repaired seems to have caught up, and the reconciler gives it the leadership back.
+func TestAnotherVoterLeadsDuringALongRepair(t *testing.T) {
+	for name, test := range map[string]struct {
+		indexBytes int64
+		givenBack  bool
+	}{"large": {1 << 30, false}, "small": {1 << 20, false}, "given back": {1 << 30, true}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var repaired atomic.Bool
+				c := slowlyRepaired(t, test.indexBytes, &repaired)
+				defer c.close()
+				damageIndex(t, c.node("a").Replica())
+				go func() { _, _ = c.node("a").Propose(t.Context(), appended("v1/a", "1")) }()
+				time.Sleep(20 * time.Second)
+				if _, leader := c.leader("b", "c"); test.givenBack {
+					if err := leader.Transfer(t.Context(), "a"); err != nil {
+						t.Fatal(err)
+					}
+					time.Sleep(20 * time.Second)
+				}
+				_, leader := c.leader("b", "c")
+				if propose(t, leader, *appended("v1/a", "2")); repaired.Load() {
+					t.Error("the append has waited for the repair")
+				}
+				time.Sleep(3 * time.Minute)
+				c.agree("12")
+			})
+		})
+	}
 }

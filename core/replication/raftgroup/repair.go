@@ -119,8 +119,23 @@ func readState(index *stream.Index, r io.Reader) (applied uint64, state *stream.
 
 var errDropped = fmt.Errorf("%w: the replica waits for the state of another node", stream.ErrIndex)
 
-// longRepair is the size of an index whose repair takes longer than an election. A leader resigns before it, or the group's writes would wait.
-const longRepair = 64 << 20
+// longRepair is how long the group's writes wait for the repair of its leader.
+const longRepair = 2 * time.Second
+
+// resignUntil makes the node resign after each longRepair if another voter can lead, until done is closed. Once is not enough,
+// because a replica under repair can win an election, or be given the leadership.
+func (e *Engine) resignUntil(done <-chan struct{}) {
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(longRepair):
+		}
+		if len(e.otherVoters()) > 0 {
+			e.owner.Resign()
+		}
+	}
+}
 
 // repair tries to repair the state, so that the log entry at index can be applied. It reports whether it succeeded.
 // What happens after a failure depends on the group:
@@ -140,9 +155,11 @@ func (m *machine) repair(cause error, index uint64) bool {
 	if m.dropped == 0 {
 		o.Logger.Error("the stream index "+problem+"; the replica pauses until it is repaired", "group", o.Group, "error", cause)
 	}
-	if e.replica.IndexBytes() > longRepair && len(e.otherVoters()) > 0 {
-		e.owner.Resign()
-	}
+	var resigning sync.WaitGroup
+	done := make(chan struct{})
+	resigning.Go(func() { e.resignUntil(done) })
+	defer resigning.Wait()
+	defer close(done)
 	defer e.repairPause.begin()()
 	defer o.Pacer.Hurry()()
 	source, err := m.repairFrom(e.otherVoters())
