@@ -120,6 +120,43 @@ func TestLargeSnapshotsGoToANodeOneByOne(t *testing.T) {
 	})
 }
 
+// The first group's log is gone whenever its snapshot arrives, so it always needs another. The second replaces its snapshot during
+// each of those transfers, and must get a turn all the same.
+func TestAGroupThatReplacesItsSnapshotKeepsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := sharedMemory()
+		var begun [2]atomic.Int32
+		var groups [2]*cluster
+		for i := range groups {
+			c := largeGroup(t, memory, raftgroup.Repair{})
+			defer c.close()
+			groups[i] = c
+			c.slowTransfers(&begun[i])
+			c.net.Isolate("b")
+			c.appendOnA(10)
+			c.compact("a")
+		}
+		for _, c := range groups {
+			c.net.Heal()
+			time.Sleep(20 * time.Second)
+		}
+		for range 10 {
+			for _, c := range groups {
+				c.appendOnA(10)
+				c.compact("a")
+			}
+			time.Sleep(25 * time.Second)
+		}
+		if first, second := begun[0].Load(), begun[1].Load(); second < 2 {
+			t.Errorf("%d and %d transfers have begun", first, second)
+		}
+		time.Sleep(5 * time.Minute)
+		for _, c := range groups {
+			c.agree(strings.Repeat("x", 110))
+		}
+	})
+}
+
 func TestALeaderKnowsWhenAFollowerNeedsItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := largeGroup(t, nil, raftgroup.Repair{})

@@ -55,6 +55,7 @@ type Node struct {
 	pending       pendingCommit
 	snapshotOrder snapshotOrder
 	followers     followerPositions
+	turns         keptTurns
 	check         selfCheck
 	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has proposed is in flight,
 	// and during a leadership transfer. This has two effects:

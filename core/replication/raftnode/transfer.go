@@ -68,27 +68,36 @@ var errReplaced = errors.New("the snapshot was replaced while it waited for its 
 
 // sendSnapshot waits for its turn, and calls send with the portable form of data. It sets unreadable if the snapshot cannot be read.
 //
-// A snapshot that was replaced meanwhile is not sent, because its tables and the entries after it may be gone.
+// A snapshot that was replaced meanwhile is not sent, because its tables and the entries after it may be gone. Raft's next
+// attempt inherits the turn, but does not pass it on.
 func (t *checkedTransport) sendSnapshot(
 	id raft.ServerID, request *raft.InstallSnapshotRequest, data io.Reader, unreadable *atomic.Bool, send func(io.Reader) error,
-) error {
+) (err error) {
 	n := t.node
 	n.followers.set(id, request.Term, 0)
 	stored := n.snapshotOrder.stored.Load()
-	release, err := n.options.Machine.AwaitExport(string(id), request.Size)
-	if err != nil {
-		return err
+	release, kept := n.turns.take(id)
+	if !kept {
+		if release, err = n.options.Machine.AwaitExport(string(id), request.Size); err != nil {
+			return err
+		}
 	}
-	defer release()
+	defer func() {
+		if errors.Is(err, errReplaced) && !kept {
+			n.turns.keep(id, release)
+		} else {
+			release()
+		}
+	}()
 	n.followers.set(id, request.Term, request.LastLogIndex)
-	switch {
-	case n.snapshotOrder.stored.Load() != stored, n.snapshotOrder.newest.Load() > request.LastLogIndex:
-		return errReplaced
-	case !t.reaches(id):
-		return errUnreachable
-	}
 	if err := t.mayReplicate(id, request.Term); err != nil {
 		return err
+	}
+	switch {
+	case !t.reaches(id):
+		return errUnreachable
+	case n.snapshotOrder.stored.Load() != stored, n.snapshotOrder.newest.Load() > request.LastLogIndex:
+		return errReplaced
 	}
 	job := n.options.Pacer.Begin(pacer.Transfer, request.Size, t.transferUrgency(id))
 	defer job.End()
