@@ -129,7 +129,8 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 	long := cp.isLong(merged)
 	if cut.Full {
 		tables, merged, full = nil, nil, cp.now().UnixMilli()
-		long = uint64(cut.Streams())*typicalRow > cp.uploads.partBytes()
+		// The former tables show whether the rows are larger than typical.
+		long = uint64(cut.Streams())*typicalRow > cp.uploads.partBytes() || cp.isLong(p.root.Tables)
 	}
 	if long && (cut.Full || !plan.postponed) && !cp.admitLong(r, maxLong) {
 		p.poll()
@@ -185,7 +186,12 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 }
 
 // dropTables makes the next checkpoint write all entries, without postponing that.
-func (r *replica) dropTables() { r.rewriteTables, r.published.base = true, stream.Base{} }
+func (r *replica) dropTables() {
+	r.rewriteTables = true
+	if r.published != nil {
+		r.published.base = stream.Base{}
+	}
+}
 
 // unswept returns a cut's garbage, except the objects that were deleted since the cut.
 func unswept(r *replica, cut *stream.Cut) []uint64 {

@@ -85,12 +85,17 @@ func (c *compactor) nextToCompact(now time.Time) (next *replica) {
 		return nil
 	}
 	for _, r := range c.replicas.all {
-		if (r.published != nil || !c.hasManifest && r.Leads()) && !r.backoff.Closed(now) && !c.uploads.putsBlocked(r, now) &&
+		if c.mayStore(r) && !r.backoff.Closed(now) && !c.uploads.putsBlocked(r, now) &&
 			(next == nil || r.compaction.due.Before(next.compaction.due)) {
 			next = r
 		}
 	}
 	return next
+}
+
+// mayStore reports whether this node leads a group, and has claimed its root in this term if there is a manifest.
+func (c *compactor) mayStore(r *replica) bool {
+	return r.inClaimedTerm() || !c.hasManifest && r.Leads()
 }
 
 // frozenGroup is an immutable view of a group's state, for use by a background task. It includes a Pin, so that the
@@ -196,7 +201,7 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 			return
 		}
 		c.whenFree(ctx, r, func() {
-			if r.Term() != term || c.uploads.putsBlocked(r, time.Now()) {
+			if r.Term() != term || !c.mayStore(r) || c.uploads.putsBlocked(r, time.Now()) {
 				r.endStoring()
 				c.pauseCompaction(ctx, r, nil)
 				return

@@ -146,7 +146,9 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 		r.compaction.examination.left = r.compaction.examination.left[len(objects):]
 		for _, object := range lost {
 			r.compaction.examination.marks.Unreadable[object] = true
-			r.rewriteTables = r.rewriteTables || slices.Contains(tables, object)
+			if slices.Contains(tables, object) {
+				r.dropTables()
+			}
 		}
 		for _, object := range stale {
 			r.compaction.examination.marks.Stale[object] = true

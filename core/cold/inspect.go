@@ -280,9 +280,11 @@ func (in *inspector) update(r *replica, found deletion.Findings) {
 	}
 	held := r.gate.Hold() > 0
 	r.gate.Update(found)
-	if found.TableLost && r.gate.Hold() == 0 && !r.rewriteTables {
-		in.log.Warn("a checkpoint has lost a table; the next one writes all tables anew", "group", r.ID())
-		r.rewriteTables = true
+	if found.TableLost && r.gate.Hold() == 0 {
+		if !r.rewriteTables {
+			in.log.Warn("a checkpoint has lost a table; the next one writes all tables anew", "group", r.ID())
+		}
+		r.dropTables()
 	}
 	if !held && r.gate.Hold() > 0 {
 		in.log.Error("the store lacks objects that a group needs; the group deletes nothing", "group", r.ID(),

@@ -89,9 +89,9 @@ func (r *replica) putFailed(ctx context.Context, all *storeBackoff, op string, e
 	}
 }
 
-// canPublish reports whether this node has claimed the group's root, and the group is not paused after a failure (see
-// groupBackoff).
-func (r *replica) canPublish(now time.Time) bool { return r.published != nil && !r.backoff.Closed(now) }
+// canPublish reports whether this node has claimed the group's root in the current term, and the group is not paused
+// after a failure (see groupBackoff). The claim of an earlier term stays until its job has ended.
+func (r *replica) canPublish(now time.Time) bool { return r.inClaimedTerm() && !r.backoff.Closed(now) }
 
 // replicaSet holds the groups of a Flusher. Any goroutine may call the methods named add, remove and known.
 type replicaSet struct {
