@@ -122,7 +122,8 @@ func TestACompactionIsCommittedUnderLoad(t *testing.T) {
 		w.load("v1/a", 3000, testInterval)
 		quiet.do(stream.Command{Op: stream.OpCreate, Name: "v1/b", Expiry: stream.Forever()})
 		compacted := false
-		for i := 0; i < 40 && !compacted; i++ {
+		// The turn of the quiet group may follow a compaction that reads the busy one for 26 rounds.
+		for i := 0; i < 60 && !compacted; i++ {
 			before := quiet.Freeze()
 			quiet.do(stream.Command{Op: stream.OpAppend, Name: "v1/b", Data: record(i, 100), ContentType: stream.DefaultContentType})
 			w.load("v1/a", 1500, 2*testInterval)
