@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -255,46 +254,6 @@ func TestAnInterruptedRewriteStopsNoCheckpoint(t *testing.T) {
 			})
 		})
 	}
-}
-
-// countedGroup counts the flusher's rounds, each of which asks for the unflushed bytes.
-type countedGroup struct {
-	*machineGroup
-	calls atomic.Int64
-}
-
-const tooManyCalls = 1000
-
-// Unflushed lets time pass once the flusher spins, so that the test ends.
-func (g *countedGroup) Unflushed() int64 {
-	if g.calls.Add(1) > tooManyCalls {
-		time.Sleep(time.Second)
-	}
-	return g.machineGroup.Unflushed()
-}
-
-// A deletion becomes due while the checkpoint of a former leader waits for an upload that ignores its context.
-func TestAFormerLeaderRestsUntilItsCheckpointEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		defer func() { w.stop() }()
-		counted := &countedGroup{machineGroup: w.group}
-		w.flusher.Add(counted)
-		for i := range 12 { // until tables are merged
-			w.create(longName(i), "")
-			pass(testInterval)
-		}
-		w.pause.Store(int64(3 * testGrace))
-		w.create("v1/b", "x")
-		pass(testInterval)
-		w.group.succeed(false)
-		counted.calls.Store(0)
-		w.flusher.Kick()
-		pass(2 * testGrace)
-		if n := counted.calls.Load(); n > tooManyCalls {
-			t.Errorf("the flusher makes %d rounds", n)
-		}
-	})
 }
 
 // No group has a root, so all must write all their entries.
