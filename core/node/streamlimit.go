@@ -15,8 +15,8 @@ const (
 	indexShare = 0.75
 	// minEntrySpace is the least disk space that a further stream is expected to take.
 	minEntrySpace = 128
-	// maxGroupEntries is the size of stream entries that a checkpoint can list, unless names share more than about 50
-	// bytes. A group comes near it only if it is not split: on a standalone node, or if one slot dominates it.
+	// maxGroupEntries is the size of stream entries that a checkpoint can list, whatever the names are. A group comes
+	// near it only if it is not split: on a standalone node, or if one slot dominates it.
 	maxGroupEntries = 8 << 30
 	// limitLifetime is how long a computed limit is used. Creations must not each ask the file system.
 	limitLifetime = time.Second

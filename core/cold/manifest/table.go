@@ -118,7 +118,8 @@ func (t *Table) check() error {
 }
 
 // BlockSize is the size at which a table's block is full, so that the next entry starts a new block. A block can be
-// smaller than this only if it is the last one, or if the next entry exceeds largeEntry.
+// smaller than this only if it is the last one, or if the next entry exceeds largeEntry. The later blocks of a very
+// large table are larger (see TableWriter.scale).
 const BlockSize = 64 << 10
 
 // largeEntry is the size above which an entry has a block to itself, so that lookups of neighbouring entries do not
@@ -132,6 +133,7 @@ type TableWriter struct {
 	table  Table
 	open   bool // the last block accepts more entries
 	last   string
+	listed int // about how many bytes the root takes for all blocks so far
 }
 
 // Add appends a copy of a stream's entry; a nil entry is a tombstone. Names must be valid UTF-8 and in strictly
@@ -141,7 +143,9 @@ func (w *TableWriter) Add(name string, entry []byte) {
 		panic(fmt.Sprintf("manifest: name %q after %q in a table", name, w.last))
 	}
 	if (!w.open || len(entry) > largeEntry) && w.mayBeginBlock(name) {
-		w.table.Blocks = append(w.table.Blocks, Block{First: separator(w.last, name), Offset: w.size})
+		first := separator(w.last, name)
+		w.table.Blocks = append(w.table.Blocks, Block{First: first, Offset: w.size})
+		w.listed += encodedLength(first) + blockOverhead
 		w.blocks = append(w.blocks, make([]byte, 0, BlockSize+BlockSize/16))
 		w.open = true
 	}
@@ -151,7 +155,7 @@ func (w *TableWriter) Add(name string, entry []byte) {
 	w.size += uint64(len(*block) - before)
 	w.last = name
 	w.table.Blocks[len(w.table.Blocks)-1].Length = uint32(len(*block))
-	w.open = len(*block) < BlockSize
+	w.open = len(*block) < BlockSize*w.scale()
 }
 
 // The root holds each block's separator, which is long if names share a long prefix. To keep the root far below MaxRoot,
@@ -166,9 +170,27 @@ func (w *TableWriter) mayBeginBlock(name string) bool {
 	if len(w.blocks) == 0 {
 		return true
 	}
-	encoded, _ := json.Marshal(separator(w.last, name)) // cannot fail for a string
-	return len(w.blocks[len(w.blocks)-1]) >= (len(encoded)-shortSeparator)*blockPerByte
+	return len(w.blocks[len(w.blocks)-1]) >= (encodedLength(separator(w.last, name))-shortSeparator)*blockPerByte*w.scale()
 }
+
+func encodedLength(s string) int {
+	encoded, _ := json.Marshal(s) // cannot fail for a string
+	return len(encoded)
+}
+
+const (
+	// blockOverhead is about what a block takes in the root besides its separator.
+	blockOverhead = 8
+	// The blocks of a table double in size whenever it has taken another listedStep bytes of the root, at most
+	// maxDoublings times.
+	listedStep   = 1 << 20
+	maxDoublings = 4
+)
+
+// scale returns the factor for the sizes of further blocks. A table of 8 GiB thus takes at most a third of MaxRoot,
+// whatever its names are, so that the root also has room for as many changes. With short separators, the factor is 1 for
+// the first 2 GiB.
+func (w *TableWriter) scale() int { return 1 << min(w.listed/listedStep, maxDoublings) }
 
 // Size returns the total size, in bytes, of the blocks that Finish would return now.
 func (w *TableWriter) Size() uint64 { return w.size }
@@ -179,7 +201,7 @@ func (w *TableWriter) Size() uint64 { return w.size }
 // A large table can be written in parts: the caller may add more entries afterwards, and call Finish again.
 func (w *TableWriter) Finish() (blocks [][]byte, size uint64, t Table) {
 	blocks, size, t = w.blocks, w.size, w.table
-	*w = TableWriter{last: w.last}
+	*w = TableWriter{last: w.last, listed: w.listed}
 	return blocks, size, t
 }
 
