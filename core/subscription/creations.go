@@ -33,6 +33,7 @@ type creation struct {
 	waiting  int         // requests
 	abandon  *time.Timer // runs while no request waits
 	reported bool        // a request has been told that it has created the subscription
+	deleted  bool        // a deletion has ended it
 }
 
 const (
@@ -65,6 +66,8 @@ func (c *creations) run(ctx context.Context, head wake.Subscription, create crea
 	defer c.mu.Unlock()
 	c.forget(x)
 	switch {
+	case x.deleted:
+		return ErrNotFound // as if the deletion had come just after the commit
 	case x.err != nil:
 		return x.err
 	case x.reported || x.head.Base != head.Base || x.head.Tenant != head.Tenant:
@@ -116,7 +119,7 @@ func (c *creations) wanted(x *creation) bool {
 	term := c.metadata.Term(Home(x.head.ID))
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return x.waiting > 0 || x.term == term && c.byID[x.head.ID] == x
+	return !x.deleted && (x.waiting > 0 || x.term == term && c.byID[x.head.ID] == x)
 }
 
 // leave records that a request has ended before its creation.
@@ -148,15 +151,16 @@ func (c *creations) forget(x *creation) {
 	}
 }
 
-// discard ends the creation of an id, so that it does not undo a deletion. If requests wait for it, it ends with them.
+// discard ends the creation of an id, so that it does not undo a deletion. A waiting request is no reason to go on:
+// its client may have given up, which looks like a half-closed connection.
 func (c *creations) discard(ctx context.Context, id string) error {
 	c.mu.Lock()
 	x := c.byID[id]
-	if x == nil || x.waiting > 0 {
-		delete(c.byID, id)
+	if x == nil {
 		c.mu.Unlock()
 		return nil
 	}
+	x.deleted = true
 	c.forget(x)
 	c.mu.Unlock()
 	select {

@@ -118,15 +118,18 @@ func TestAFormerLeadersCreationDoesNotUndoADeletion(t *testing.T) {
 	}
 }
 
-// A proxy may end a request later than its client does.
-func TestACreationEndsWithItsRequestAfterADeletion(t *testing.T) {
+// The server may not notice that a client has given up, so the request can still be waiting.
+func TestADeletionEndsACreationThatARequestWaitsFor(t *testing.T) {
 	withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
 		j.slowListing()
 		ended := make(chan error, 1)
-		go func() { ended <- j.createBriefly("jobs/*") }()
+		go func() {
+			_, _, err := j.Create(j.t.Context(), "s", base, wake.Config{Type: wake.PullWake, Pattern: "jobs/*", WakeStream: "wake/pool", LeaseTTL: 10_000})
+			ended <- err
+		}()
 		time.Sleep(100 * time.Millisecond)
 		j.check(j.Delete(j.t.Context(), "s"))
-		j.wantErr(<-ended, context.DeadlineExceeded)
+		j.wantErr(<-ended, subscription.ErrNotFound)
 		time.Sleep(time.Minute)
 		_, err := j.Describe(j.t.Context(), "s")
 		j.wantErr(err, subscription.ErrNotFound)
