@@ -27,8 +27,12 @@ func testSwitches(t *testing.T, w *workspace, aws *account) {
 	write(t, filepath.Join(w.dir, "policy.toml"), closingPolicy)
 	on := []string{"-var", "edges=true", "-var", "lambda=true", "-var", "policy=policy.toml"}
 	changes, steps := w.apply(on...)
-	if row := fmt.Sprintf("| edges | $%d a month", w.price()-before); !strings.Contains(read(t, "docs/operate/aws.md"), row) {
-		t.Errorf("docs/operate/aws.md does not have %s", row)
+	var documented int
+	_, row, _ := strings.Cut(read(t, "docs/operate/aws.md"), "| edges | ")
+	_, err := fmt.Sscanf(row, "$%d a month", &documented)
+	// Both totals are rounded, so their difference can be a dollar off the rounded price of the edges.
+	if added := w.price() - before; err != nil || max(added-documented, documented-added) > 1 {
+		t.Errorf("edges add $%d a month, but docs/operate/aws.md says $%d: %v", added, documented, err)
 	}
 	testOnly(t, changes, "create")
 	testOrder(t, steps, "create_complete "+service, "create_start "+rule)
