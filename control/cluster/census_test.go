@@ -58,6 +58,8 @@ func (g *countedGroup) poll(when string, want placement.Verdict, reads int) {
 	g.t.Helper()
 	got := g.censuses.verdict(0, g.Load(time.Now()))
 	synctest.Wait()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if got != want || g.reads != reads {
 		g.t.Errorf("%s: %+v after %d reads, want %+v after %d", when, got, g.reads, want, reads)
 	}
@@ -90,7 +92,9 @@ func TestAGroupIsReadOnlyWhenItIsLargeAndHasChanged(t *testing.T) {
 		g.poll("split", unknown, 4)
 		g.during = func() error { return errors.New("damage") }
 		g.poll("split during the census", unknown, 5)
+		g.mu.Lock() // the retry follows a timer, not a poll
 		g.during = nil
+		g.mu.Unlock()
 		g.poll("failed", unknown, 5)
 		time.Sleep(2 * censusRetry)
 		g.poll("repeated", spread, 6)
