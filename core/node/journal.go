@@ -38,6 +38,7 @@ type journals struct {
 
 	limit, segment int64        // Options.JournalBytes and SegmentBytes
 	maxStalled     atomic.Int64 // the limit of stalledBytes: the journal's, or less on a small disk
+	free           atomic.Int64 // bytes of the disk, when they were last known
 
 	logs       *raftlog.Set       // nil unless the engine is RaftWAL
 	compactors []*shard.Compactor // by shard
@@ -52,6 +53,9 @@ type journals struct {
 func (j *journals) open(o *Options, memory ceiling, phase float64) (err error) {
 	j.limit, j.segment = o.JournalBytes, o.SegmentBytes
 	j.maxStalled.Store(j.limit)
+	if free, err := j.files.Free(j.dir); err == nil {
+		j.free.Store(free)
+	}
 	for range o.Shards {
 		c := shard.NewCompactor(o.JournalBytes, o.Logger)
 		c.Pacer, c.Phase = o.Pacer, phase
@@ -302,6 +306,7 @@ func (j *journals) pressure() string {
 	if err != nil {
 		free = j.watermarks.High // unknown; the journal reports when there is none
 	} else {
+		j.free.Store(free)
 		held, _ := j.logs.Held()
 		j.maxStalled.Store(min(j.limit, free/stalledShare+held/stalledShare))
 	}

@@ -18,7 +18,7 @@ const (
 	// maxGroupEntries is the size of stream entries that a checkpoint can list, whatever the names are. A group comes
 	// near it only if it is not split: on a standalone node, or if one slot dominates it.
 	maxGroupEntries = 8 << 30
-	// limitLifetime is how long a computed limit is used. Creations must not each ask the file system.
+	// limitLifetime is how long a computed limit is used. Creations must not each visit all tables.
 	limitLifetime = time.Second
 )
 
@@ -99,13 +99,13 @@ func (l *streamLimit) explain() string {
 	return fmt.Sprintf("--max-streams is %d, and all %[1]d are in use on the node", l.fixed)
 }
 
-// indexUse measures the disk of a node with an index. A free space that is unknown counts as none.
+// indexUse measures the disk of a node with an index. It takes the free space from the last check for disk pressure,
+// because a scrape must not wait for a disk that hangs.
 func (n *Node) indexUse() indexUse {
 	streams, expired := countStreams(n.groups)
-	free, _ := n.options.FS.Free(n.options.Dir)
 	u := indexUse{
 		entries: streams + expired, bytes: n.indexer.tables.Stats().Bytes, largest: largestIndex(n.groups),
-		free: free - n.options.JournalBytes,
+		free: n.journal.free.Load() - n.options.JournalBytes,
 	}
 	if n.store.roots != nil {
 		for _, g := range n.groups.All() {
