@@ -148,16 +148,19 @@ func measure(v View, unreadable map[uint64]bool) map[uint64]usage {
 	return all
 }
 
-// chooseFitting chooses objects whose live bytes together fit into one new object. The candidates are the keys of its
-// second argument: Plan passes either the stale objects or the sparse ones. If any candidate has live bytes, at least
-// one is chosen, even if it is too large to fit.
+// chooseFitting chooses objects whose live bytes and ranges together fit into one new object. The candidates are the keys
+// of its second argument: Plan passes either the stale objects or the sparse ones. If any candidate has live bytes, at
+// least one is chosen, even if it is too large to fit.
+//
+// With more ranges than fit, a plan would look for all of them, copy a few out of each object, and empty none.
 func chooseFitting(objects map[uint64]usage, stale map[uint64]bool, maxBytes int) map[uint64]bool {
-	chosen, bytes := map[uint64]bool{}, 0
+	chosen, bytes, extentBytes := map[uint64]bool{}, 0, 0
 	for object := range stale {
 		w, ok := objects[object]
-		if ok && (bytes == 0 || bytes+w.bytes <= maxBytes) {
+		if ok && (bytes == 0 || bytes+w.bytes <= maxBytes && extentBytes+w.extentBytes <= maxExtentBytes) {
 			chosen[object] = true
 			bytes += w.bytes
+			extentBytes += w.extentBytes
 		}
 	}
 	return chosen
@@ -187,20 +190,27 @@ func sparse(objects map[uint64]usage, size func(object uint64) int64) map[uint64
 // unless one of these holds:
 //   - The chosen objects together fill the new object.
 //   - The new object is at least 12 times (the constant growth) as large as each chosen object.
+//
+// Once the latter holds, it adds no objects to those that have more ranges than fit. It cannot stop sooner: the objects may
+// have the same streams, whose ranges are then joined, and the result would be small and be copied again.
 func small(objects map[uint64]usage, maxBytes int) map[uint64]bool {
 	all := slices.SortedFunc(maps.Values(objects), func(a, b usage) int {
 		return cmp.Or(cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.object, b.object))
 	})
 	all = slices.DeleteFunc(all, func(w usage) bool { return w.full(maxBytes) })
-	enough, bytes := 0, 0
+	enough, bytes, extentBytes := 0, 0, 0
 	for i, w := range all {
 		if bytes+w.bytes > maxBytes {
 			enough = i
 			break
 		}
 		bytes += w.bytes
+		extentBytes += w.extentBytes
 		if bytes >= growth*w.bytes {
 			enough = i + 1
+			if extentBytes >= maxExtentBytes {
+				break
+			}
 		}
 	}
 	chosen := map[uint64]bool{}

@@ -19,6 +19,7 @@ type group struct {
 	objects uint64
 
 	marks compaction.Marks
+	asked int // number of objects in the last call of EachFlushedTo
 
 	data, uploaded uint64
 }
@@ -45,7 +46,8 @@ func (g *group) EachObject(visit func(uint64, stream.Live)) {
 	}
 }
 
-func (g *group) EachFlushedTo(_ map[uint64]bool, visit func(*stream.Flushed) bool) {
+func (g *group) EachFlushedTo(objects map[uint64]bool, visit func(*stream.Flushed) bool) {
+	g.asked = len(objects)
 	g.eachWithMore(0, visit)
 }
 
@@ -168,5 +170,42 @@ func TestManyTinyStreams(t *testing.T) {
 	}
 	if times := float64(g.uploaded) / float64(g.data); len(objects) > 15 || times > 4 {
 		t.Errorf("%d objects; %.1f times the data is uploaded", len(objects), times)
+	}
+}
+
+// After a split, all objects of a group are stale. A plan that took more of them than it can empty
+// would look for the streams of all, and so read most of the group.
+func TestPlanEmptiesTheObjectsThatItTakes(t *testing.T) {
+	const objects, ranges = 10, 5000
+	g := newGroup(objects * ranges)
+	g.marks.Stale = map[uint64]bool{}
+	for i, s := range g.streams {
+		g.objects = uint64(1 + i%objects)
+		g.marks.Stale[g.objects] = true
+		g.flush(s, 64)
+	}
+	copied := map[uint64]int{}
+	for _, c := range compaction.Plan(g, g.now, g.marks, compaction.MaxBytes) {
+		copied[c.Extents[0].Object]++
+	}
+	if len(copied) < 2 || len(copied) != g.asked {
+		t.Errorf("a plan looks for the streams of %d objects, and copies from %d", g.asked, len(copied))
+	}
+	for object, n := range copied {
+		if n != ranges {
+			t.Errorf("a plan copies %d of the %d ranges in object %d", n, ranges, object)
+		}
+	}
+}
+
+func TestPlanTakesPartOfABacklogOfSmallObjects(t *testing.T) {
+	const objects, ranges = 40, 2500
+	g := newGroup(objects * ranges)
+	for i, s := range g.streams {
+		g.objects = uint64(1 + i%objects)
+		g.flush(s, 64)
+	}
+	if plan := compaction.Plan(g, g.now, g.marks, compaction.MaxBytes); len(plan) == 0 || g.asked != 12 {
+		t.Errorf("a plan with %d copies looks for the streams of %d objects", len(plan), g.asked)
 	}
 }
