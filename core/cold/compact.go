@@ -67,6 +67,7 @@ type compactionState struct {
 	due         time.Time // when to plan the next compaction
 	planned     uint64    // applied log index when a plan last found nothing to compact; 0 if the group has no log
 	plannedAt   time.Time
+	joinsAt     time.Time // plans before this time do not search for ranges to join
 	examination examination
 	plainSizes  plainSizes
 }
@@ -171,10 +172,12 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	var ranges []coldobject.Range
 	var sources []uint64
 	emptied := false // no readable stale object has live ranges
+	noJoins := time.Now().Before(r.compaction.joinsAt)
+	var pause time.Duration // of the search for ranges to join
 	c.tasks.start(func() (err error) {
 		defer l.pin.Release()
-		plan := compaction.Plan(indexedView{l.state, indexesOf(ctx, source{c.store, r.ID()}, l.state)}, c.now().UnixMilli(), marks, c.maxBytes(r.ID()))
-		if err := l.state.Err(); err != nil {
+		var plan []compaction.Copy
+		if plan, pause, err = c.plan(ctx, r.ID(), l.state, marks, noJoins); err != nil {
 			l.state.Release()
 			return err
 		}
@@ -193,6 +196,9 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	}, func(err error) {
 		e := &r.compaction.examination
 		e.clean = emptied && len(e.failed) == 0 // for scrubber.awaitCopies
+		if pause > 0 {
+			r.compaction.joinsAt = time.Now().Add(pause)
+		}
 		if err == nil && len(ranges) == 0 && !e.retry() {
 			r.compaction.planned, r.compaction.plannedAt = l.applied, l.at
 		}
@@ -209,6 +215,15 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 			c.putRanges(ctx, r, ranges, sources)
 		})
 	})
+}
+
+// plan plans a compaction, as a paced job. It also returns the result of indexedView.pause.
+func (c *compactor) plan(ctx context.Context, group uint32, state *stream.Snapshot, marks compaction.Marks, noJoins bool) ([]compaction.Copy, time.Duration, error) {
+	ctx, job := c.pace.begin(ctx, pacer.Compaction, compaction.MaxBytes)
+	defer job.End()
+	v := &indexedView{Snapshot: state, index: indexesOf(ctx, source{c.store, group}, state), job: job, noJoins: noJoins}
+	plan := compaction.Plan(v, c.now().UnixMilli(), marks, c.maxBytes(group))
+	return plan, v.pause(), v.err()
 }
 
 var errNoDiskSpace = errors.New("the disk lacks space for the entries of the streams that would move")

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
 	"ursula/core/objstore"
@@ -125,15 +126,17 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 	c.tasks.start(func() error {
 		defer l.pin.Release()
 		defer l.state.Release()
-		ctx := objstore.ReadOnce(ctx)
+		ctx, job := c.pace.begin(objstore.ReadOnce(ctx), pacer.Compaction, compaction.MaxBytes)
+		defer job.End()
 		for _, object := range objects {
+			job.Yield()
 			index, err := from.index(ctx, object, l.state.ObjectSize(object))
 			if err != nil && !IsLost(err) {
 				return &unreadable{object, err}
 			}
 			if err != nil {
 				lost = append(lost, object)
-			} else if isStale(index, l.state, object, slices.Contains(tables, object)) {
+			} else if isStale(job, index, l.state, object, slices.Contains(tables, object)) {
 				stale = append(stale, object)
 			}
 		}
@@ -161,7 +164,7 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 // isStale reports whether an object holds deleted or trimmed bytes, or a checkpoint table that is no longer in use.
 // Only the root knows which tables are in use; the group's state does not. So the caller sets hasTable if the current
 // root references a table in this object.
-func isStale(index *coldobject.Index, state *stream.Snapshot, object uint64, hasTable bool) bool {
+func isStale(job *pacer.Job, index *coldobject.Index, state *stream.Snapshot, object uint64, hasTable bool) bool {
 	var bytes int64
 	for _, e := range index.Entries() {
 		if e.Name != tableName {
@@ -174,6 +177,7 @@ func isStale(index *coldobject.Index, state *stream.Snapshot, object uint64, has
 		return false
 	}
 	return slices.ContainsFunc(index.Entries(), func(e coldobject.Entry) bool {
+		job.Yield()
 		return e.Name != tableName && !state.Needs(e.Name, e.ID, e.From)
 	})
 }

@@ -340,7 +340,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 		case errors.Is(err, objstore.ErrNotFound):
 		case err != nil && !IsLost(err):
 			return nil, err
-		case err != nil || isStale(index, state, id.In(from.group), true):
+		case err != nil || isStale(nil, index, state, id.In(from.group), true):
 			found = append(found, key)
 		}
 	}
