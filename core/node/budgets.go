@@ -22,12 +22,19 @@ type Budgets struct {
 	Indexes      int64 // each of the caches for the stream index and for the indexes of objects
 	Object       int64 // an object that compaction writes
 	Fold         int64 // a fold that this node computes
+	Logs         int64 // the Raft logs, while a leader keeps them for a follower
 	CopyPages    bool  // see store.Page.Copy
 
 	// Short reports whether the process is about to run out of memory. Large writes are refused meanwhile. It must not
 	// block, and may be nil.
 	Short func() bool
 }
+
+const (
+	// Budgets.Logs is 1/logsShare of the Ceiling by default, or defaultLogs if there is none.
+	logsShare   = 8
+	defaultLogs = 512 << 20
+)
 
 // BudgetUse says how much of a budget is used.
 type BudgetUse struct {

@@ -37,6 +37,7 @@ type journals struct {
 	changed func() // called after each attempt to create a segment; must not block
 
 	limit, segment int64        // Options.JournalBytes and SegmentBytes
+	maxEntries     int64        // in all logs, beyond which there is no grace
 	maxStalled     atomic.Int64 // the limit of stalledBytes: the journal's, or less on a small disk
 	free           atomic.Int64 // bytes of the disk, when they were last known
 
@@ -52,6 +53,7 @@ type journals struct {
 // open reads the journal.
 func (j *journals) open(o *Options, memory ceiling, phase float64) (err error) {
 	j.limit, j.segment = o.JournalBytes, o.SegmentBytes
+	j.maxEntries = o.Budgets.Logs / raftlog.EntryMemory
 	j.maxStalled.Store(j.limit)
 	if free, err := j.files.Free(j.dir); err == nil {
 		j.free.Store(free)
@@ -227,7 +229,8 @@ const (
 	gracePerLimit = 3
 )
 
-// grace returns by how much the journal may exceed its limit for the sake of a group's followers. It leaves most of the free space alone.
+// grace returns by how much the journal may exceed its limit for the sake of a group's followers. It leaves most of the free space alone,
+// and keeps the logs within their memory.
 func (j *journals) grace(g *replica.Group) int64 {
 	bytes := min(gracePerIndex*g.Engine.Replica().IndexBytes(), gracePerLimit*j.limit)
 	if bytes == 0 || !g.Raft.FollowerNeedsLog() {
@@ -237,7 +240,15 @@ func (j *journals) grace(g *replica.Group) int64 {
 	if err != nil {
 		return 0
 	}
-	return min(bytes, max(free-j.watermarks.High-largestIndex(j.groups), 0)/2)
+	spare := free - j.watermarks.High - largestIndex(j.groups)
+	return max(min(bytes, spare/2, j.indexable()-j.limit), 0)
+}
+
+// indexable returns the size of a journal with maxEntries entries like the present ones. Each takes
+// the same memory, however small it is on disk.
+func (j *journals) indexable() int64 {
+	_, live := j.logs.Held()
+	return live / max(j.logs.Entries(), 1) * j.maxEntries
 }
 
 // currentLimit returns the journal's limit with the largest grace that a group was last given.

@@ -10,7 +10,8 @@ import (
 	"ursula/core/storage/journal"
 )
 
-// EntryMemory is about how many bytes of memory a log takes for each entry while it is read from the journal.
+// EntryMemory is about how many bytes of memory a log takes for each entry at its peak, while the
+// slice of entryRefs grows or is compacted. An entry's data stays on disk.
 const EntryMemory = 48
 
 // entryRef locates a log entry in the journal.

@@ -118,6 +118,18 @@ func (s *Set) Short() bool { return s.journal.Short() }
 // Held returns the journal's bytes on disk, and the bytes of its live records.
 func (s *Set) Held() (disk, live int64) { return s.journal.Held() }
 
+// Entries returns the number of entries in all logs.
+func (s *Set) Entries() (n int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range s.logs {
+		l.mu.RLock()
+		n += int64(len(l.index.positions))
+		l.mu.RUnlock()
+	}
+	return n
+}
+
 // Written returns how many bytes were appended since Open, and how many MoveForward copied beside them.
 func (s *Set) Written() (appended, copied int64) {
 	copied = s.copied.Load()
