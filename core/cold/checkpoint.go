@@ -113,7 +113,9 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	if unchanged && (plan.postponed || !r.rewriteTables && !resumes) && !r.isFinal() {
 		p.base, p.current = cut.Next(), true
 		p.releaseGarbage(unswept(r, cut), time.Now().Add(cp.manifest.Grace)) // objects may have become garbage because a split moved their streams
-	} else if !cp.write(ctx, r, cut, applied, plan, endStoring) {
+	} else if cp.write(ctx, r, cut, applied, plan, endStoring) {
+		r.Listed(p.root.Listing())
+	} else {
 		return false
 	}
 	p.done, p.failures, p.postponed = p.begun, 0, plan.postponed && !failed // a rewrite that fails waits for an interval

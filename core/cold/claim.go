@@ -66,6 +66,7 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 	}
 	r.published, r.lastClaim, r.sweep.scanned, r.sweep.scans = p, nil, false, 0
 	r.Claimed(ctx, term, p.writer.Replaced())
+	r.Listed(p.root.Listing())
 	return nil
 }
 

@@ -54,6 +54,9 @@ type Publishable interface {
 	// the manifest.Root that describes the stored checkpoint: term is the term of the leader that wrote the root, and
 	// applied is the checkpoint's log index.
 	Published(term, applied uint64)
+	// Listed is called with the manifest.Root.Listing of each root that this replica has claimed or
+	// written.
+	Listed(bytes int64)
 	// Urgent reports whether the next checkpoint should be written now, ahead of schedule. That is needed when more
 	// streams were deleted or changed since the last checkpoint than the store's status document (manifest.Heartbeat)
 	// can list.

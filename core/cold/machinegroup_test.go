@@ -140,6 +140,8 @@ func (g *machineGroup) Lineage() manifest.Lineage { return manifest.Lineage{}.At
 
 func (g *machineGroup) Claimed(context.Context, uint64, string) {}
 
+func (g *machineGroup) Listed(int64) {}
+
 func (g *machineGroup) Urgent() bool { return false }
 
 func (g *machineGroup) Applied() (applied uint64) {

@@ -98,7 +98,7 @@ func (in *admission) admit(p *group.Proposal) bool {
 		in.memory.Release(size)
 		return false
 	}
-	in.proposer.stamp(p.Command)
+	in.proposer.stamp(in.group.ID, p.Command)
 	in.admitted, in.bytes = append(in.admitted, p), in.bytes+size
 	return true
 }
@@ -117,7 +117,7 @@ func (in *admission) release() {
 func (in *admission) Done() {
 	in.release()
 	for _, p := range in.admitted {
-		p.Result.Err = in.proposer.explainLimit(p.Command, p.Result.Err)
+		p.Result.Err = in.proposer.explainLimit(in.group.ID, p.Command, p.Result.Err)
 		in.scheduleExpiry(&p.Result, p.Err)
 		in.proposer.afterProposal(p.Context, in.group, p.Command, &p.Result, p.Err)
 	}

@@ -38,6 +38,7 @@ type coldGroup struct {
 	flushed   atomic.Pointer[time.Time] // when this node last committed an object
 
 	cutMetadata atomic.Uint64 // the version of the metadata in the last cut
+	listing     atomic.Int64  // see Listed
 
 	mu       sync.Mutex
 	hot      int64           // bytes that the replica takes from the budget
@@ -245,6 +246,9 @@ func (c *coldGroup) Published(term, applied uint64) {
 	c.g.Engine.Replica().Backlog().Checkpointed(applied)
 	c.store.checkpointed()
 }
+
+// Listed implements cold.Publishable.
+func (c *coldGroup) Listed(bytes int64) { c.listing.Store(bytes) }
 
 // Urgent implements cold.Publishable.
 func (c *coldGroup) Urgent() bool { return c.urgent.Load() }

@@ -128,22 +128,22 @@ func (p *proposer) proposeAsLeader(ctx context.Context, g *replica.Group, e grou
 			return stream.Result{Err: refused}, err
 		}
 		onlyMatches := c.Confirm
-		if r, err := p.submit(ctx, e, &c); err != nil || !onlyMatches || !errors.Is(r.Err, stream.ErrTooManyStreams) {
+		if r, err := p.submit(ctx, g.ID, e, &c); err != nil || !onlyMatches || !errors.Is(r.Err, stream.ErrTooManyStreams) {
 			return r, err
 		}
 	}
 }
 
 // submit stamps an admitted command, and proposes it to the local replica.
-func (p *proposer) submit(ctx context.Context, e group.Engine, c *stream.Command) (stream.Result, error) {
-	p.stamp(c)
+func (p *proposer) submit(ctx context.Context, id uint32, e group.Engine, c *stream.Command) (stream.Result, error) {
+	p.stamp(id, c)
 	defer p.stamped(c.Op)
 	buggify.Delay("node: between stamping a command and proposing it")
 	if p.references.Orders(c.Op) {
 		return p.references.Propose(ctx, e, c)
 	}
 	r, err := e.Propose(ctx, c)
-	r.Err = p.explainLimit(c, r.Err)
+	r.Err = p.explainLimit(id, c, r.Err)
 	return r, err
 }
 
@@ -213,15 +213,15 @@ func (p *proposer) afterProposal(ctx context.Context, g *replica.Group, c *strea
 	}
 }
 
-// stamp fills in the time, whether the stream limit is reached, and the grace period. The caller calls stamped when it has the outcome.
-func (p *proposer) stamp(c *stream.Command) {
+// stamp fills in the time, whether a limit on streams is reached, and the grace period. The caller calls stamped when it has the outcome.
+func (p *proposer) stamp(id uint32, c *stream.Command) {
 	c.Now = p.now()
 	if c.Op.AddsStream() {
 		more := p.creating.Add(1)
 		streams, _ := countStreams(p.groups)
 		// Creations in progress count, so that concurrent ones cannot exceed the limit together. Those of other nodes
 		// count once they have arrived here.
-		c.Confirm = c.Confirm || p.limit.exceededBy(streams+more)
+		c.Confirm = c.Confirm || p.limit.exceededBy(streams+more) || p.store.checkpointUsage(id) >= 100
 	}
 	if c.Op == stream.OpExpire && !c.SkipGrace {
 		c.Grace = p.grace.Load()
@@ -237,8 +237,10 @@ func (p *proposer) stamped(op stream.Op) {
 
 // explainLimit adds the limit and its value to a refusal from the state machine, which knows neither. A refusal that another
 // node has explained already stays as it is.
-func (p *proposer) explainLimit(c *stream.Command, refusal error) error {
+func (p *proposer) explainLimit(id uint32, c *stream.Command, refusal error) error {
 	switch {
+	case refusal == stream.ErrTooManyStreams && c.Confirm && p.store.checkpointUsage(id) >= 100:
+		return fmt.Errorf("%w: %s", refusal, explainFullGroup(id, p.groups.Clustered()))
 	case refusal == stream.ErrTooManyStreams && c.Confirm:
 		return fmt.Errorf("%w: %s", refusal, p.limit.explain())
 	case refusal == stream.ErrTooManyProducers:

@@ -22,7 +22,7 @@ type Stats struct {
 	Cold    int64 // their bytes
 
 	StreamLimit int64 // Streams at which creations are refused; 0 if there is none
-	StreamUsage int64 // percentage of the nearest limit on creations that is used
+	StreamUsage int64 // percentage of the nearest limit on creations that is used: the node's, or a led group's
 
 	Cached  int64 // entries of streams in memory
 	State   int64 // memory of these entries and of subscriptions
@@ -60,10 +60,11 @@ func (n *Node) Stats() Stats {
 		if g.Engine.Leads() {
 			s.Leading++
 			backlog += u.Unflushed
+			s.StreamUsage = max(s.StreamUsage, n.store.checkpointUsage(g.ID))
 		}
 	}
 	if s.StreamLimit > 0 {
-		s.StreamUsage = 100 * int64(s.Streams) / s.StreamLimit
+		s.StreamUsage = max(s.StreamUsage, 100*int64(s.Streams)/s.StreamLimit)
 	}
 	n.options.Pacer.SetBacklog(pacer.Flush, backlog) // the flusher cannot count while it waits for the store
 	s.Background = n.options.Pacer.Usage()

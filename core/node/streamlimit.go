@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/base/feature"
+	"ursula/core/cold/manifest"
 	"ursula/core/node/replica"
 )
 
@@ -15,9 +16,6 @@ const (
 	indexShare = 0.75
 	// minEntrySpace is the least disk space that a further stream is expected to take.
 	minEntrySpace = 128
-	// maxGroupEntries is the size of stream entries that a checkpoint can list, whatever the names are. A group comes
-	// near it only if it is not split: on a standalone node, or if one slot dominates it.
-	maxGroupEntries = 8 << 30
 	// limitLifetime is how long a computed limit is used. Creations must not each visit all tables.
 	limitLifetime = time.Second
 )
@@ -33,7 +31,6 @@ type streamLimit struct {
 
 type computedLimit struct {
 	streams int64
-	byGroup bool // the largest group's checkpoint sets it, and not the disk
 	at      time.Time
 }
 
@@ -43,8 +40,6 @@ type indexUse struct {
 	bytes   int64 // of all tables
 	largest int64 // of one group's tables; the journal refuses entries unless that much stays free
 	free    int64 // apart from what the journal may take
-
-	groupEntries int64 // upper bound on the bytes of one group's entries; 0 if there are no checkpoints
 }
 
 // capacity returns how many entries fit, if further ones are like the present ones and are spread like them.
@@ -56,17 +51,6 @@ func (u indexUse) capacity() int64 {
 	return int64(indexShare * float64(u.bytes+u.free) / (1 + rewrite) / each)
 }
 
-// limit returns the capacity, or less if the largest group would outgrow its checkpoint before. That group counts only
-// from a size that a split would have prevented, since the limit would otherwise seem near all the time.
-func (u indexUse) limit() (streams int64, byGroup bool) {
-	streams = u.capacity()
-	if u.groupEntries < maxGroupEntries*3/4 {
-		return streams, false
-	}
-	listed := int64(float64(u.entries) * maxGroupEntries / float64(u.groupEntries))
-	return min(streams, listed), listed < streams
-}
-
 // current returns the limit, or 0 if there is none. Below feature.LargeGroups, further streams would multiply the groups,
 // and members of earlier releases would refuse them.
 func (l *streamLimit) current() int64 {
@@ -75,8 +59,7 @@ func (l *streamLimit) current() int64 {
 	}
 	last := l.computed.Load()
 	if last == nil || time.Since(last.at) >= limitLifetime {
-		streams, byGroup := l.space().limit()
-		last = &computedLimit{max(l.fixed, streams), byGroup, time.Now()}
+		last = &computedLimit{max(l.fixed, l.space().capacity()), time.Now()}
 		l.computed.Store(last)
 	}
 	return last.streams
@@ -90,9 +73,6 @@ func (l *streamLimit) exceededBy(streams int64) bool {
 // explain says which limit a refused creation has met.
 func (l *streamLimit) explain() string {
 	limit := l.current()
-	if last := l.computed.Load(); last != nil && last.byGroup {
-		return "a group that is not split has as many as its checkpoint can list, and --max-streams is not set"
-	}
 	if limit != l.fixed {
 		return fmt.Sprintf("the node's disk has room for about %d, which is the default of --max-streams", limit)
 	}
@@ -103,14 +83,33 @@ func (l *streamLimit) explain() string {
 // because a scrape must not wait for a disk that hangs.
 func (n *Node) indexUse() indexUse {
 	streams, expired := countStreams(n.groups)
-	u := indexUse{
+	return indexUse{
 		entries: streams + expired, bytes: n.indexer.tables.Stats().Bytes, largest: largestIndex(n.groups),
 		free: n.journal.free.Load() - n.options.JournalBytes,
 	}
-	if n.store.roots != nil {
-		for _, g := range n.groups.All() {
-			u.groupEntries = max(u.groupEntries, g.Engine.Replica().IndexedEntryBytes())
-		}
+}
+
+// checkpointUsage returns how much of what its checkpoint can list a group has, in percent. From 100
+// on the group takes no further streams, whatever the node's limit is. Only a group that is not
+// split gets that far. The result is 0 unless this node leads the group and writes checkpoints.
+func (s *objectStore) checkpointUsage(group uint32) int64 {
+	c := s.get(group)
+	if c == nil {
+		return 0
 	}
-	return u
+	usage := 100 * c.listing.Load() / manifest.MaxListing
+	if usage == 0 || !c.g.Engine.Leads() {
+		return 0
+	}
+	return usage
+}
+
+// explainFullGroup says why a group takes no further streams, and what helps.
+func explainFullGroup(group uint32, clustered bool) string {
+	remedy := "a standalone node splits no groups: delete streams, or turn the node into a cluster"
+	if clustered {
+		remedy = "it is not split, as when one affinity key dominates it (see `ursula ctl cluster status`): " +
+			"delete streams, or give new ones other affinity keys"
+	}
+	return fmt.Sprintf("group %d has as many as its checkpoint can list, and %s", group, remedy)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/core/base/feature"
+	"ursula/core/cold/manifest"
 	"ursula/core/node/replica"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
@@ -21,21 +22,48 @@ func TestTheDiskOfTheProductionExampleHoldsAYear(t *testing.T) {
 	}
 }
 
-// All streams have one affinity key, and the disk has room for several times what a checkpoint can list.
-func TestCreationsAreRefusedBeforeAGroupOutgrowsItsCheckpoint(t *testing.T) {
-	const volume, entry = 117e9, 138
-	for _, c := range []struct {
-		bytes           int64
-		warned, refused bool
-	}{{4 << 30, false, false}, {7 << 30, true, false}, {9 << 30, true, true}} {
-		use := indexUse{entries: c.bytes / entry, bytes: c.bytes, largest: c.bytes, free: volume - c.bytes, groupEntries: c.bytes}
-		groups := replica.NewSet(replica.Options{FeatureVersion: func() uint64 { return feature.LargeGroups }})
-		l := &streamLimit{fixed: 100, groups: groups, space: func() indexUse { return use }}
-		if l.exceededBy(use.entries*10/8) != c.warned || l.exceededBy(use.entries+1) != c.refused ||
-			strings.Contains(l.explain(), "checkpoint") != c.warned {
-			t.Errorf("%+v: the limit is %d for %d streams: %s", c, l.current(), use.entries, l.explain())
+// The node has no limit of its own. No test can fill a group, so this one replaces its root's measure.
+func TestOnlyAGroupThatFillsItsCheckpointRefusesCreations(t *testing.T) {
+	withRareCheckpoints(t, func(t *testing.T, c *trio, _ shared) {
+		leader, other := c.peers[0], c.peers[1]
+		large := largeEntry(0, stream.MaxAttributes)
+		large.Name = inGroup(leader.Node, 1, "large")
+		c.move(large.Name, leader)
+		mustCreate(t, leader.Node, large)
+		time.Sleep(6 * time.Minute)
+		full := leader.store.get(1)
+		if full.listing.Load() == 0 {
+			t.Fatal("a checkpoint did not report its root")
 		}
-	}
+
+		full.Listed(manifest.MaxListing * 85 / 100)
+		near := creation(inGroup(leader.Node, 1, "near"), octets)
+		mustCreate(t, other.Node, near)
+		if usage := leader.Stats().StreamUsage; usage <= 80 || usage >= 100 {
+			t.Errorf("the usage is %d%% near the limit", usage)
+		}
+
+		full.Listed(manifest.MaxListing)
+		refused := inGroup(leader.Node, 1, "refused")
+		for _, p := range c.peers {
+			_, err := p.Create(t.Context(), creation(refused, octets))
+			if !errors.Is(err, stream.ErrTooManyStreams) || !strings.Contains(err.Error(), "group 1 has as many as its checkpoint") {
+				t.Errorf("node %s: %v", p.id, err)
+			}
+			mustCreate(t, p.Node, creation(inGroup(p.Node, 2, "elsewhere-"+p.id), octets))
+			mustAppend(t, p.Node, addition(near.Name, octets, []byte("x")))
+		}
+		if _, err := leader.Create(t.Context(), creation(near.Name, octets)); err != nil || leader.Stats().StreamUsage != 100 {
+			t.Errorf("the usage is %d%%, and repeating a creation gives %v", leader.Stats().StreamUsage, err)
+		}
+
+		c.move(large.Name, other) // it finds the real root
+		time.Sleep(time.Minute)
+		mustCreate(t, leader.Node, creation(refused, octets))
+		if usage := leader.Stats().StreamUsage; usage != 0 || other.store.get(1).listing.Load() == 0 {
+			t.Errorf("the former leader reports %d%%, or the new one does not know its root", usage)
+		}
+	})
 }
 
 func TestTheLimitFollowsTheDiskFromFeatureVersion7(t *testing.T) {
@@ -82,11 +110,6 @@ func TestCreationsAreRefusedBeforeTheIndexEndangersAppends(t *testing.T) {
 			}
 			if made < 200 || warned < made/10 {
 				t.Errorf("%d groups: %d streams fit, and the alert was due for the last %d", groups, made, warned)
-			}
-			for _, g := range n.groups.All() {
-				if r := g.Engine.Replica(); r.IndexBytes() > 0 && r.IndexedEntryBytes() == 0 {
-					t.Errorf("group %d has tables, but reports no entries in them", g.ID)
-				}
 			}
 			for i := range made {
 				mustAppend(t, n, addition(numbered(i), octets, []byte("x")))

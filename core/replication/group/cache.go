@@ -105,7 +105,6 @@ type cacheShare struct {
 	excess          stream.Excess
 	subscriptions   int64
 	tables          atomic.Int64 // size of the machine's index tables, in bytes
-	entryBytes      atomic.Int64 // stream.Machine.MaxEntryBytes when tables last changed
 }
 
 // count updates the replica's contribution to the cache's totals from its state machine.
@@ -117,7 +116,6 @@ func (s *cacheShare) count(m *stream.Machine) {
 	s.set(entries, pinned, m.Excess(), m.SubscriptionMemory())
 	if bytes := m.IndexBytes(); bytes != s.tables.Load() {
 		s.tables.Store(bytes)
-		s.entryBytes.Store(m.MaxEntryBytes())
 	}
 }
 
@@ -137,9 +135,6 @@ func (s *cacheShare) set(entries, pinned int, excess stream.Excess, subscription
 
 // IndexBytes returns the size of the replica's index tables on disk. It never blocks.
 func (r *Replica) IndexBytes() int64 { return r.cacheShare.tables.Load() }
-
-// IndexedEntryBytes returns stream.Machine.MaxEntryBytes as of the last change of the index. It never blocks.
-func (r *Replica) IndexedEntryBytes() int64 { return r.cacheShare.entryBytes.Load() }
 
 // UseCache attaches a new replica to a cache and its stream index. c may be nil.
 func (r *Replica) UseCache(c *Cache) {
