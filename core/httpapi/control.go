@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"maps"
@@ -51,6 +52,12 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target)
 	defer grant.End()
 	w, stop := untilRevoked(w, grant, nil)
 	defer stop()
+	if r.Method == http.MethodPut && grant.Watch != nil { // creating a subscription can take minutes
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		defer grant.Watch(false, cancel)()
+		r = r.WithContext(ctx)
+	}
 	r = withoutQuery(r)
 	buffered, header := newBufferedResponse(w, r, h.responses, grant.Client), w.Header().Clone()
 	defer buffered.release()

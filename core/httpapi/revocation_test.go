@@ -109,6 +109,33 @@ func TestRevokedResponsesAreCutOff(t *testing.T) {
 	})
 }
 
+// Creating a subscription can take minutes. The expiry of the credential does not end it.
+func TestARevocationEndsTheCreationOfASubscription(t *testing.T) {
+	var revocations []func()
+	grant := access.Grant{Watch: func(live bool, revoked func()) func() {
+		if live {
+			t.Error("the request would end when its credential expires")
+		}
+		revocations = append(revocations, revoked)
+		return func() {}
+	}}
+	var before, after error
+	h := newHandler(httpapitest.New(), func(o *Options) {
+		o.Access = grantFunc(func() access.Grant { return grant })
+		o.Control = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			before = r.Context().Err()
+			for _, revoke := range revocations {
+				revoke()
+			}
+			after = r.Context().Err()
+		})
+	})
+	h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("PUT", Root+"__ds/subscriptions/s", nil))
+	if before != nil || after == nil {
+		t.Errorf("the request's context has the error %v before the revocation, and %v after it", before, after)
+	}
+}
+
 // observedWriter calls a function before each write.
 type observedWriter struct {
 	http.ResponseWriter

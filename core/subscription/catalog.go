@@ -23,7 +23,7 @@ type catalog struct {
 
 // Create makes a subscription, or confirms one that has the same configuration (created is then false). Streams that exist are linked at their tails,
 // unless the configuration says otherwise. The base is the absolute URL of the control root, for callbacks; confirming with another one replaces it.
-// A creation that lists its pattern goes on for a while after ctx has ended, and a call that repeats it waits for its result.
+// A creation that lists its pattern goes on listing for a while after ctx has ended, but only a call that repeats it completes it.
 // scope is the client's Scope. Errors wrap wake.ErrInvalid, webhook.ErrRejected, stream.ErrNoBucket, ErrExists or ErrLimit.
 func (c catalog) Create(ctx context.Context, id, base string, config wake.Config, scope ...string) (d Description, created bool, err error) {
 	config, err = c.admit(id, config)
@@ -70,13 +70,13 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 	defer a.release()
 	d, err := c.load(ctx, head.ID, a)
 	if errors.Is(err, ErrNotFound) {
-		create := func(ctx context.Context, wanted func() bool) error {
-			return c.create(ctx, head, explicit, scope, wanted)
+		create := func(ctx context.Context, awaitRequest func(context.Context) error) error {
+			return c.create(ctx, head, explicit, scope, awaitRequest)
 		}
 		if lists(head.Config) {
 			return true, c.creations.run(ctx, head, create)
 		}
-		return true, create(ctx, always)
+		return true, create(ctx, context.Context.Err)
 	}
 	defer c.inbox.changed(head.ID) // an earlier attempt with an unknown outcome may have created it
 	switch {
@@ -91,7 +91,9 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 	return false, c.commit(ctx, d)
 }
 
-func (c catalog) create(ctx context.Context, head wake.Subscription, explicit []string, scope Scope, wanted func() bool) error {
+func (c catalog) create(
+	ctx context.Context, head wake.Subscription, explicit []string, scope Scope, awaitRequest func(context.Context) error,
+) error {
 	// Reconcile the subscription whatever the outcome: streams may be created before the commit, and an unknown outcome may have been a success.
 	defer c.inbox.changed(head.ID)
 	a := &allowance{memory: c.memory}
@@ -117,8 +119,8 @@ func (c catalog) create(ctx context.Context, head wake.Subscription, explicit []
 	if err != nil {
 		return err
 	}
-	if !wanted() {
-		return stream.ErrMetadataConflict // a request that has joined since begins again
+	if err := awaitRequest(ctx); err != nil {
+		return wrap("create", err)
 	}
 	return c.commit(ctx, d)
 }

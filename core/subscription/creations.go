@@ -6,12 +6,14 @@ import (
 	"sync"
 	"time"
 
+	"ursula/core/base/dirty"
 	"ursula/core/stream"
 	"ursula/core/subscription/wake"
 )
 
 // creations runs the creations that list a pattern. That may take longer than a client waits, so they outlast their
-// requests, and a retry waits for the one under way. Methods may be called concurrently.
+// requests, and a retry waits for the one under way. They commit only while a request waits, because only a request
+// shows that a client still has the permission. Methods may be called concurrently.
 type creations struct {
 	ctx      context.Context // ends when the manager closes
 	metadata Metadata
@@ -26,6 +28,7 @@ type creation struct {
 	head   wake.Subscription
 	term   uint64 // in which this node led the subscription's group when it began
 	cancel context.CancelFunc
+	joined chan struct{} // has an element if a request may have begun to wait
 	done   chan struct{}
 	err    error // final once done is closed
 
@@ -43,18 +46,15 @@ const (
 	maxCreations = 256
 )
 
-// createFunc creates a subscription, unless wanted is false just before the commit.
-type createFunc func(ctx context.Context, wanted func() bool) error
-
-// always is the condition of a creation that ends with its request.
-func always() bool { return true }
+// createFunc creates a subscription. It calls awaitRequest just before the commit, and gives up if that fails.
+type createFunc func(ctx context.Context, awaitRequest func(context.Context) error) error
 
 // run calls create for a subscription that does not exist, or waits for an earlier call with the same configuration. It
 // returns stream.ErrMetadataConflict if another request has created the subscription.
 func (c *creations) run(ctx context.Context, head wake.Subscription, create createFunc) error {
 	x := c.join(head, create)
 	if x == nil {
-		return create(ctx, always)
+		return create(ctx, context.Context.Err)
 	}
 	select {
 	case <-x.done:
@@ -89,6 +89,7 @@ func (c *creations) join(head wake.Subscription, create createFunc) *creation {
 		if x.waiting++; x.abandon != nil {
 			x.abandon.Stop()
 		}
+		dirty.Wake(x.joined)
 		return x
 	case x.waiting > 0:
 		return nil
@@ -99,10 +100,10 @@ func (c *creations) join(head wake.Subscription, create createFunc) *creation {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(c.ctx)
-	x = &creation{head: head, term: term, cancel: cancel, done: make(chan struct{}), waiting: 1}
+	x = &creation{head: head, term: term, cancel: cancel, joined: make(chan struct{}, 1), done: make(chan struct{}), waiting: 1}
 	c.byID[head.ID] = x
 	c.tasks.Go(func() {
-		x.err = create(ctx, func() bool { return c.wanted(x) })
+		x.err = create(ctx, func(ctx context.Context) error { return c.awaitRequest(ctx, x) })
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if !errors.Is(x.err, ErrLimit) { // a retry finds the subscription, or deserves another attempt
@@ -113,13 +114,20 @@ func (c *creations) join(head wake.Subscription, create createFunc) *creation {
 	return x
 }
 
-// wanted reports whether a creation may commit. Without a request, it may do so only in the term in which it began,
-// because a deletion at another leader would not have ended it.
-func (c *creations) wanted(x *creation) bool {
-	term := c.metadata.Term(Home(x.head.ID))
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return !x.deleted && (x.waiting > 0 || x.term == term && c.byID[x.head.ID] == x)
+// awaitRequest returns nil once a request waits for a creation, or an error when the creation's ctx has ended.
+func (c *creations) awaitRequest(ctx context.Context, x *creation) error {
+	for {
+		c.mu.Lock()
+		waiting, err := x.waiting, ctx.Err()
+		c.mu.Unlock()
+		if waiting > 0 || err != nil {
+			return err
+		}
+		select {
+		case <-x.joined:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // leave records that a request has ended before its creation.

@@ -62,6 +62,30 @@ func TestCreationSucceedsForAClientThatRetries(t *testing.T) {
 	})
 }
 
+// The client may have lost its permission, and whoever revoked that would find nothing to delete.
+func TestACreationCommitsOnlyForARequest(t *testing.T) {
+	for _, retries := range []bool{false, true} {
+		withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
+			j.streams.Create("wake/pool")
+			j.slowListing()
+			j.wantErr(j.createBriefly("jobs/*"), context.DeadlineExceeded)
+			time.Sleep(time.Minute)
+			j.streams.Write("jobs/0", "x")
+			if !retries {
+				time.Sleep(10 * time.Minute)
+			}
+			_, err := j.Describe(j.t.Context(), "s")
+			if j.wantErr(err, subscription.ErrNotFound); !retries {
+				return
+			}
+			j.check(j.createBriefly("jobs/*")) // too brief to list again
+			time.Sleep(10 * time.Second)
+			j.drain()
+			j.wantDoneOnce(1)
+		})
+	}
+}
+
 func TestAClientThatRetriesLearnsOfARefusal(t *testing.T) {
 	withHistory(t, 1100, subscription.Limits{Links: 1}, func(j *jobs) {
 		j.streams.Create("jobs/y")
@@ -77,9 +101,12 @@ func TestAClientThatRetriesLearnsOfARefusal(t *testing.T) {
 
 func TestAnAbandonedCreationEnds(t *testing.T) {
 	for name, abandon := range map[string]func(*jobs){
-		"deleted":  func(j *jobs) { j.check(j.Delete(j.t.Context(), "s")) },
-		"replaced": func(j *jobs) { j.wantErr(j.createBriefly("other/*"), context.DeadlineExceeded) },
-		"left":     func(*jobs) {},
+		"deleted": func(j *jobs) { j.check(j.Delete(j.t.Context(), "s")) },
+		"replaced": func(j *jobs) {
+			_, _, err := j.Create(j.t.Context(), "s", base, wake.Config{Type: wake.PullWake, Pattern: "other/*", WakeStream: "wake/pool", LeaseTTL: 10_000})
+			j.check(err)
+		},
+		"left": func(*jobs) {},
 	} {
 		withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
 			step := time.Second
