@@ -10,9 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/replication/raftgroup"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/raftsnap"
 	"ursula/core/storage/vfs/faultfs"
+	"ursula/core/stream"
+	"ursula/core/stream/slot"
 )
 
 // Once the parent has dropped a child's state, the child's folder and snapshot are all that a voter has.
@@ -102,4 +105,51 @@ func TestIdleStreamsAreCountedBeforeASplit(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A replay of the split's entry would read the whole index, because a preparation is not stored.
+func TestEveryReplicaTakesASnapshotAfterASplit(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		writeIdle(t, c.peers[0].Node)
+		_, followers := c.leads(inGroup(c.peers[0].Node, 0, "a"))
+		away, restarted := followers[0], followers[1]
+		wantSaved := func(p *peer, pending bool) {
+			t.Helper()
+			g := p.groups.Get(0)
+			snapshots, noLog := raftgroup.NewSnapshots(g.Snapshots), p.journal.logs.Log(9)
+			saved, err := raftgroup.Replay(0, slot.First(4, 0), nil, noLog, snapshots, &stream.Index{Tables: p.indexer.tables})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer saved.Machine.Release()
+			if splits, child := len(saved.Machine.MovedSlots()), saved.Machine.Child(); splits != 1 || (child != nil) != pending {
+				t.Errorf("the snapshot of node %s has %d splits, and the child's state: %v", p.id, splits, child != nil)
+			}
+		}
+		c.stop(away) // so that the split cannot end
+		c.split(0, false)
+		c.awaitSplit(restarted, true)
+		wantSaved(restarted, true)
+
+		c.crash(restarted, rand.New(rand.NewPCG(1, 1)))
+		c.start(restarted)
+		c.start(away)
+		for _, p := range c.peers {
+			c.awaitSplit(p, false)
+			wantSaved(p, false)
+		}
+		checkIdle(t, restarted.Node)
+		wantEqualReplicas(t, c)
+	})
+}
+
+// awaitSplit returns 2 s after a node has opened the child of group 0, and the split is pending or has ended.
+func (c *trio) awaitSplit(p *peer, pending bool) {
+	c.t.Helper()
+	for began := time.Now(); p.groups.Get(4) == nil || (p.groups.Get(0).Engine.Replica().Child() != nil) != pending; {
+		if time.Sleep(100 * time.Millisecond); time.Since(began) > 2*time.Minute {
+			c.t.Fatalf("the split does not advance on node %s", p.id)
+		}
+	}
+	time.Sleep(2 * time.Second)
 }

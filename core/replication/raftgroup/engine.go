@@ -34,7 +34,7 @@ type Engine struct {
 	snapshotTables  snapshotTables
 	snapshotting    chan struct{} // a semaphore that serializes calls of Engine.snapshot
 	repairPause     repairPause
-	repaired        atomic.Bool     // the stream index was repaired since the last Save
+	mustSave        atomic.Bool     // the stream index was repaired, or a split has begun or ended, since the last Save
 	dropping        atomic.Bool     // committed entries are skipped until the stream index is repaired
 	aheadOfLog      atomic.Bool     // see machine.ahead
 	closing         context.Context // canceled when Close begins

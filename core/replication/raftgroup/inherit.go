@@ -3,6 +3,7 @@ package raftgroup
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -80,13 +81,28 @@ func (e *Engine) LeadFirst(ctx context.Context) error {
 }
 
 // reportSplit calls Options.Split if the replica holds the initial state of a child that has not been reported yet.
-func (e *Engine) reportSplit() {
+// It returns true if a split has begun or ended since its last call.
+func (e *Engine) reportSplit() (changed bool) {
 	child := e.replica.Child()
 	if child == e.lastChild {
-		return
+		return false
 	}
 	e.lastChild = child
 	if child != nil && e.options.Split != nil {
 		e.options.Split(child)
+	}
+	return true
+}
+
+// splitSaveDelay keeps the parent's snapshot from slowing down the requests that have waited for the split.
+const splitSaveDelay = time.Second
+
+// saveSplit asks for a snapshot after each of the two entries of a split. A restart would replay the first without a
+// stream.SplitPreparation, and so read the whole index. A snapshot from before the second still has the child's state,
+// which every new replica of the parent would receive.
+func (e *Engine) saveSplit() {
+	e.mustSave.Store(true)
+	if cache := e.options.Cache; cache != nil {
+		time.AfterFunc(splitSaveDelay, cache.Wake)
 	}
 }

@@ -94,8 +94,9 @@ func (f localSnapshot) Commit(sink raft.SnapshotSink) error {
 // not refer to. A restart cannot use those tables, and would have to rebuild their entries from the log. The estimate is 0 until the group's feature
 // version (m.FeatureVersion) allows local snapshots, because a new snapshot could then not refer to the tables either.
 //
-// Provided that the current state is intact, Unsaved returns math.MaxInt in two cases, to force a snapshot:
+// Provided that the current state is intact, Unsaved returns math.MaxInt in three cases, to force a snapshot:
 //   - The index was repaired since the last Save.
+//   - A split has begun or ended since the last Save (see saveSplit).
 //   - The snapshot on disk refers to a damaged table that the current state no longer uses.
 func (e *Engine) Unsaved() (rows int) {
 	e.snapshotTables.mu.Lock()
@@ -107,7 +108,7 @@ func (e *Engine) Unsaved() (rows int) {
 				rows += n
 			}
 		})
-		if m.Err() == nil && (e.repaired.Load() || slices.ContainsFunc(saved, func(t stream.Table) bool { return t.Err() != nil })) {
+		if m.Err() == nil && (e.mustSave.Load() || slices.ContainsFunc(saved, func(t stream.Table) bool { return t.Err() != nil })) {
 			rows = math.MaxInt
 		}
 	})
@@ -140,13 +141,13 @@ func (e *Engine) Replaced() (bytes int64) {
 // shortens the log as Compact does. Otherwise it keeps the whole log, so that a lagging follower can still catch up
 // from the log. Sending that follower the whole snapshot would cost more than keeping the log.
 func (e *Engine) Save(ctx context.Context) error {
-	repaired, trailing := e.repaired.Swap(false), uint64(math.MaxInt64)
+	due, trailing := e.mustSave.Swap(false), uint64(math.MaxInt64)
 	if e.owner.Alone() {
 		trailing = e.options.TrailingLogs
 	}
 	err := e.snapshot(ctx, trailing)
-	if err != nil && repaired {
-		e.repaired.Store(true)
+	if err != nil && due {
+		e.mustSave.Store(true)
 	}
 	return err
 }

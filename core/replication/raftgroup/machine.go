@@ -92,7 +92,9 @@ func (m *machine) applyWhole(log *raft.Log) any {
 		return m.stop(fmt.Errorf("group %d, index %d: %w: if a later version of this program has run here, start that one again",
 			m.engine.options.Group, log.Index, err))
 	}
-	e.reportSplit()
+	if e.reportSplit() {
+		e.saveSplit()
+	}
 	return results
 }
 

@@ -166,7 +166,7 @@ func (m *machine) repair(cause error, index uint64) bool {
 	switch {
 	case err == nil:
 		o.Logger.Info("the stream index is repaired", "group", o.Group, "from", source)
-		e.repaired.Store(true)
+		e.mustSave.Store(true)
 		if o.Repair.Done != nil {
 			o.Repair.Done()
 		}
