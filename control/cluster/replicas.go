@@ -40,6 +40,7 @@ func (r replicas) View() []placement.Replica {
 func (r replicas) load(e *raftgroup.Engine) placement.Load {
 	l := e.Replica().Load(r.node.Now())
 	load := placement.Load{Bytes: l.Bytes, Streams: l.Streams, Appends: l.Appends, Unflushed: l.Unflushed}
+	load.Busy = r.node.Host().Busy(e.Group())
 	if r.censuses != nil && r.node.ReplicaSet().FeatureVersion() >= feature.LargeGroups {
 		load.Verdict = r.censuses.verdict(e.Group(), l)
 	}

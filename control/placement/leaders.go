@@ -6,7 +6,7 @@ import (
 )
 
 // evacuate plans leadership transfers away from leaders with a handicap, and from those outside the group's target replica
-// set, once all members of that set are voters. A leader stays if no voter would do better.
+// set, once all members of that set are voters. A leader stays if no voter would do better, or for its long work.
 func (p *movePlanner) evacuate() {
 	trustSilent := p.storeMayWork()
 	for _, g := range p.led() {
@@ -15,7 +15,7 @@ func (p *movePlanner) evacuate() {
 		if !p.wants(g, from) && !p.lacksVoter(g) {
 			worst |= barred
 		}
-		if worst == 0 {
+		if worst == 0 || g.Hold == HoldSlow && worst < storeFailing {
 			continue
 		}
 		to, best := "", worst
@@ -107,6 +107,9 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	}
 	led := p.led()
 	for i, g := range led {
+		if g.Hold != HoldNone {
+			continue
+		}
 		from, counted := position[g.Leader]
 		for _, id := range g.Voters {
 			if to, able := position[id]; counted && able && p.canLead(g, p.member(id)) {

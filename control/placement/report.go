@@ -32,6 +32,10 @@ type Load struct {
 
 	Unflushed int64 `json:"u,omitempty"` // bytes that each replica holds in memory; releases up to 0.4 do not report them
 
+	// Busy means that the leader sends a Raft snapshot, or writes a long checkpoint or backup, which a successor would
+	// have to start again. Releases up to 0.7 do not report it.
+	Busy bool `json:"j,omitempty"`
+
 	Verdict // from feature.LargeGroups on
 }
 

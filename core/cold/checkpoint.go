@@ -28,6 +28,7 @@ type checkpointer struct {
 	count    *FlushStats
 	now      func() time.Time // see Options.Now
 	long     int              // number of long jobs that are running; see admitLong
+	longJobs sync.Map         // has the ids of their groups, and may be read without the lock
 }
 
 func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, count *FlushStats) *checkpointer {
@@ -49,6 +50,7 @@ func (cp *checkpointer) admitLong(r *replica, limit int) bool {
 	if !r.publishing.long && cp.long < limit {
 		r.publishing.long = true
 		cp.long++
+		cp.longJobs.Store(r.ID(), nil)
 	}
 	return r.publishing.long
 }

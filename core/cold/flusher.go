@@ -215,6 +215,14 @@ func (f *Flusher) Kick() {
 	f.options.Budget.checkFull()
 }
 
+// HasLongJob reports whether a group's checkpoint or backup is at work on a table of several objects. It never blocks.
+func (f *Flusher) HasLongJob(group uint32) (has bool) {
+	if f.publisher != nil {
+		_, has = f.publisher.checkpoints.longJobs.Load(group)
+	}
+	return has
+}
+
 // Retry ends all backoffs. Call it when the object store or a quorum has probably recovered. It never blocks.
 func (f *Flusher) Retry() { dirty.Wake(f.retry) }
 

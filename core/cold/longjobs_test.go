@@ -86,6 +86,20 @@ func TestAFormerLeaderRestsWhileItsCheckpointEnds(t *testing.T) {
 	})
 }
 
+func TestALongJobIsReportedUntilItEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _, group := lingeringWorld(t)
+		defer func() { w.stop() }()
+		if !w.flusher.HasLongJob(group.ID()) || w.flusher.HasLongJob(group.ID()+1) {
+			t.Error("the rewrite is not reported for its group alone")
+		}
+		pass(6 * time.Minute)
+		if w.flusher.HasLongJob(group.ID()) {
+			t.Error("the rewrite is still reported")
+		}
+	})
+}
+
 func TestACompactionWaitsForTheClaimOfItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, store, _ := lingeringWorld(t)

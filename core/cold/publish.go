@@ -83,6 +83,7 @@ func (p *publisher) start(ctx context.Context, r *replica) bool {
 		}
 		if job.long {
 			p.checkpoints.long--
+			p.checkpoints.longJobs.Delete(r.ID())
 		}
 		r.publishing = nil
 		p.running--

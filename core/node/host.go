@@ -441,6 +441,12 @@ func (h *Host) Replica(group uint32) *raftgroup.Engine {
 	return nil
 }
 
+// Busy reports whether this node does long work for a group that another leader would have to start again. It does not block.
+func (h *Host) Busy(group uint32) bool {
+	e := h.Replica(group)
+	return e != nil && e.SendsSnapshot() || h.store.flusher.HasLongJob(group)
+}
+
 // Pressure returns why the disk is under pressure, or "" if it is not. A log that cannot be shortened counts, so that other members
 // take over the leaderships and operators are alerted. It asks the file system for its free space.
 func (h *Host) Pressure() string { return h.journal.worstPressure() }

@@ -112,6 +112,7 @@ type Reconciler struct {
 	tenures    tenures
 	extraPolls extraPolls
 	pace       placement.Pace
+	longWork   placement.LongWork // used only by round
 
 	mu       sync.Mutex
 	leaving  bool             // StepDown was called
@@ -265,6 +266,7 @@ func (k *Reconciler) round(ctx context.Context) (progress bool) {
 	k.watch(own, view, reports)
 	k.reportLeaderships(own, view)
 	view = k.awaitTrailing(ctx, view, began, reports, k.canStepDown)
+	k.longWork.Observe(view.Groups, began)
 	var mine []placement.Move
 	if known.upToDate(reports) {
 		mine = k.mine(placement.Moves(view, k.Limits))

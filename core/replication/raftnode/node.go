@@ -56,6 +56,7 @@ type Node struct {
 	snapshotOrder snapshotOrder
 	followers     followerPositions
 	turns         keptTurns
+	sending       atomic.Int32 // snapshots that have their turn
 	check         selfCheck
 	// proposalSlot is a semaphore of size one. It is held while a log entry that this node has proposed is in flight,
 	// and during a leadership transfer. This has two effects:

@@ -99,6 +99,8 @@ func (t *checkedTransport) sendSnapshot(
 	case n.snapshotOrder.stored.Load() != stored, n.snapshotOrder.newest.Load() > request.LastLogIndex:
 		return errReplaced
 	}
+	n.sending.Add(1)
+	defer n.sending.Add(-1)
 	job := n.options.Pacer.Begin(pacer.Transfer, request.Size, t.transferUrgency(id))
 	defer job.End()
 	return n.options.Machine.Export(data, request.Size, job, unreadable, func(content io.Reader, size int64) error {
@@ -107,6 +109,9 @@ func (t *checkedTransport) sendSnapshot(
 		return send(&pacedReader{Reader: content, job: job, failed: unreadable})
 	})
 }
+
+// SendsSnapshot reports whether this node is encoding or sending a snapshot for a follower.
+func (n *Node) SendsSnapshot() bool { return n.sending.Load() > 0 }
 
 // transferUrgency returns the urgency of a snapshot for a follower. Only learners get theirs slowly: while a voter waits for one, its
 // group is under-replicated, and may have no quorum.
