@@ -200,14 +200,20 @@ func (s *source) rebuild(ctx context.Context, root *manifest.Root, share slot.Sh
 	if err != nil {
 		return nil, err
 	}
-	err = manifest.Each(ctx, s.backend, root, func(name string, entry []byte) error {
-		if !share.HasKey(stream.Name(name).Affinity()) {
+	var size uint64 // bounds root.Streams, which nothing checks
+	for _, table := range root.Tables {
+		size += table.Size()
+	}
+	err = r.AddAll(min(root.Streams, int(size)), func(add func(entry []byte) error) error {
+		return manifest.Each(ctx, s.backend, root, func(name string, entry []byte) error {
+			if !share.HasKey(stream.Name(name).Affinity()) {
+				return nil
+			}
+			if err := add(entry); err != nil {
+				return fmt.Errorf("entry of %s: %w", name, err)
+			}
 			return nil
-		}
-		if err := r.Add(entry); err != nil {
-			return fmt.Errorf("entry of %s: %w", name, err)
-		}
-		return nil
+		})
 	})
 	if err != nil {
 		return nil, err

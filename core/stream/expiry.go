@@ -130,7 +130,7 @@ const AllOffsets = math.MaxUint64
 // get new offsets too, because clients of the original cluster may have seen other bytes at the same positions.
 func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 	m.lastStream = max(m.lastStream, floor+uint64(m.Group()))
-	m.updateAlone(func(*state) bool { return true }, func(s *state) {
+	m.updateAll(func(*state) bool { return true }, func(s *state) {
 		m.lastStream += MaxGroups
 		position, ok := unsureFrom[s.name]
 		if position == AllOffsets {

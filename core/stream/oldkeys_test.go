@@ -10,7 +10,14 @@ func TestBulkChangesRemoveOldKeysWithFewLookups(t *testing.T) {
 	for _, every := range []int{1, 3, 10} {
 		m, _ := idleGroup(t, streams)
 		m.streams.index.Batch = 8
-		m.updateAlone(func(s *state) bool { return s.expiry.ExpiresAt%int64(1000*every) == 0 }, func(s *state) { s.expiry = Forever() })
+		before := m.Freeze()
+		before.streams.Scan(func(_ Name, s *state) bool {
+			if s.expiry.ExpiresAt%int64(1000*every) == 0 {
+				m.mutable(s).expiry = Forever()
+			}
+			return m.spillBatch() == nil
+		})
+		before.Release()
 		gets := 0
 		for _, table := range m.streams.index.Tables.(*memoryTables).all {
 			gets += table.gets

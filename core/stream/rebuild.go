@@ -8,8 +8,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-// Rebuild reconstructs a group's state from a checkpoint. Create it with NewRebuild, call Add with the entry of each
-// stream, and then call Machine to get the result.
+// Rebuild reconstructs a group's state from a checkpoint. Create it with NewRebuild, call AddAll, or Add with the entry of
+// each stream, and then call Machine to get the result.
 type Rebuild struct{ in restorer }
 
 // NewRebuild starts to rebuild a group's state from a checkpoint. state and metadata are the outputs of Cut.State and
@@ -42,6 +42,20 @@ func (r *Rebuild) Add(entry []byte) error {
 		return entryError(entry, err)
 	}
 	return nil
+}
+
+// AddAll is like Add for all entries of a checkpoint, but writes each to the index only once. each
+// must add them in the order of their names, and streams estimates their number. Add no others.
+func (r *Rebuild) AddAll(streams int, each func(add func(entry []byte) error) error) error {
+	m := r.in.m
+	if x := m.streams.index; x == nil || streams <= x.Batch {
+		return each(r.Add)
+	}
+	return m.replaceIndex(streams, func(put func(*state) error) error {
+		r.in.put = put
+		defer func() { r.in.put = nil }()
+		return each(r.Add)
+	})
 }
 
 // Settle is like Machine.Settle, without its passes over all streams. The caller must add only streams of the share.

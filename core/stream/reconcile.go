@@ -210,30 +210,21 @@ func (m *Machine) drop(s *state) {
 
 // updateRetained is like Machine.update, but only for "retained" streams: those that are forks, have forks, are
 // soft-deleted, or are recorded as expired.
-//
-// Machine.update scans all streams, which is slow. So updateRetained first checks whether there is anything to change.
-// It looks up only the retained streams, which the index lists separately, and returns if selects is false for all of
-// them. If there are more than referenceBatch of them, it scans anyway, which is faster than that many lookups.
 func (m *Machine) updateRetained(selects func(*state) bool, change func(*state)) {
-	scan, seen := false, 0
-	m.streams.eachRetained(func(s *state) bool {
-		seen++
-		scan = seen > referenceBatch || selects(s)
-		return !scan
-	})
-	if scan {
-		m.update(func(s *state) bool { return s.isRetained() && selects(s) }, change)
-	}
+	m.updateAmong((*streamSet).scanRetained, selects, change)
 }
 
 // resumeAll renews every sliding TTL. It also frees the trimmed bytes that were kept for forks which the restored
 // state lacks, because no OpRelease will do that.
 func (m *Machine) resumeAll(now int64) {
-	discardable := false
-	m.updateAlone(func(s *state) bool {
-		discardable = discardable || s.discardable()
-		return s.touched < now
-	}, func(s *state) { s.touched = now })
+	discardable := true
+	if now > 0 { // otherwise there is nothing to renew, and so no reason to write a new index
+		discardable = false
+		m.updateAll(func(s *state) bool {
+			discardable = discardable || s.discardable()
+			return s.touched < now
+		}, func(s *state) { s.touched = now })
+	}
 	if discardable {
 		m.update((*state).discardable, m.discard)
 	}

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -293,6 +294,9 @@ type restorer struct {
 	m     *Machine
 	local bool   // whether it is a local snapshot
 	last  *state // the last stream read, whose unflushed bytes may follow as itemHot
+	// put, if not nil, takes the idle streams instead of the cache.
+	put    func(*state) error
+	failed error // of put
 }
 
 // read decodes one item of the snapshot into the machine. Before it adds a stream, it may move the streams read so far
@@ -309,7 +313,7 @@ func (in *restorer) read(kind byte, body []byte) error {
 	}
 	d := Decoder{buf: body}
 	in.item(kind, &d)
-	return d.end()
+	return cmp.Or(d.end(), in.failed)
 }
 
 func (in *restorer) item(kind byte, d *Decoder) {
@@ -348,7 +352,12 @@ func (in *restorer) stream(d *Decoder) {
 		return
 	}
 	s.generation = in.m.generation
-	in.m.streams.insert(s)
+	if in.put != nil && !s.mustStayCached() {
+		in.m.streams.count++
+		in.failed = in.put(s)
+	} else {
+		in.m.streams.insert(s)
+	}
 	in.register(s)
 }
 

@@ -145,17 +145,23 @@ const mergeRatio = 2
 // writes each entry little more than half as often. Later spills and merges make up for it.
 const bulkTables = 3
 
+// toMergeInBulk is toMerge for bulk work.
+func toMergeInBulk(stack []layer, rows int) (n, total int) {
+	total = rows
+	for n+bulkTables <= len(stack) && stack[n+bulkTables-1].rows <= mergeRatio*total {
+		for range bulkTables {
+			n, total = n+1, total+stack[n].rows
+		}
+	}
+	return n, total
+}
+
 // toMerge returns how many of the newest tables the spill merges with its own rows, and how many rows that makes.
 func (p *Spill) toMerge(stack []layer, rows int) (n, total int) {
-	total = rows
 	if p.bulk {
-		for n+bulkTables <= len(stack) && stack[n+bulkTables-1].rows <= mergeRatio*total {
-			for range bulkTables {
-				n, total = n+1, total+stack[n].rows
-			}
-		}
-		return n, total
+		return toMergeInBulk(stack, rows)
 	}
+	total = rows
 	for size := int64(0); n < len(stack) && stack[n].Table != p.Leave; n++ {
 		size += stack[n].Size()
 		if !p.Rewrite && (stack[n].rows > mergeRatio*total || p.MaxMergeBytes != 0 && size > p.MaxMergeBytes) {
@@ -311,10 +317,16 @@ func (m *Machine) EndSpill(p *Spill) bool {
 		t.disk = new(*t.disk)
 	}
 	l.scanned = scanned{}
+	m.sweepQueues()
+	return p.written
+}
+
+// sweepQueues removes the streams that have left the cache from the queues of eviction and expiry.
+func (m *Machine) sweepQueues() {
+	l := &m.local
 	l.cached.sweep(m.isCached)
 	l.deadlines.sweep(func(e deadline) bool { return m.deadlineStream(e) != nil })
 	heap.Init(&l.deadlines)
-	return p.written
 }
 
 // DropTombstones drops the cached tombstones that no checkpoint needs any more: those of streams that were removed at
@@ -373,36 +385,21 @@ func (t *streamSet) mayOutdateSecondaryKeys() bool {
 // cache small. The change function may also modify or remove other streams. The caller must have exclusive use of
 // the machine, and must check Err afterwards.
 func (m *Machine) update(selects func(*state) bool, change func(*state)) {
-	m.eachSelected(selects, func(s *state) {
-		if present, ok := m.streams.Get(s.name); ok {
-			change(m.mutable(present))
-		}
-	})
+	m.updateAmong((*streamSet).Scan, selects, change)
 }
 
-// updateAlone is like update, but change may modify only the stream that it is given. That saves a lookup in the index.
-func (m *Machine) updateAlone(selects func(*state) bool, change func(*state)) {
-	m.eachSelected(selects, func(s *state) {
-		ok := true
-		if s.generation != 0 { // it may have been spilled since
-			s, ok = m.streams.Get(s.name)
-		}
-		if ok {
-			change(m.mutable(s))
-		}
-	})
-}
-
-// eachSelected visits the matching streams as they were when it was called, and spills as needed.
-func (m *Machine) eachSelected(selects func(*state) bool, visit func(*state)) {
+// updateAmong is update for the streams that scan visits. selects sees them as they were when it was called.
+func (m *Machine) updateAmong(scan func(*streamSet, func(Name, *state) bool), selects func(*state) bool, change func(*state)) {
 	m.generation++
 	before := m.streams.frozen()
 	defer before.refs.release()
-	before.Scan(func(_ Name, s *state) bool {
+	scan(before, func(name Name, s *state) bool {
 		if !selects(s) {
 			return true
 		}
-		visit(s)
+		if present, ok := m.streams.Get(name); ok {
+			change(m.mutable(present))
+		}
 		return m.spillBatch() == nil
 	})
 	if err := before.err(); err != nil { // record the error in m: after a spill, m may no longer have the damaged table

@@ -241,3 +241,23 @@ func (t *streamSet) eachKeyed(kind byte, hasKey func(*state) bool, visit func(*s
 func (t *streamSet) eachRetained(visit func(*state) bool) {
 	t.eachKeyed(keyRetained, (*state).isRetained, visit)
 }
+
+// scanRetained is like Scan, but reads only the streams that eachRetained visits.
+func (t *streamSet) scanRetained(visit func(Name, *state) bool) {
+	var cached []*state // eachRetained visits these first, and then the others, both by name
+	more := true
+	t.eachRetained(func(s *state) bool {
+		if _, ok := t.cached(s.name); ok {
+			cached = append(cached, s)
+			return true
+		}
+		for ; more && len(cached) > 0 && cached[0].name < s.name; cached = cached[1:] {
+			more = visit(cached[0].name, cached[0])
+		}
+		more = more && visit(s.name, s)
+		return more
+	})
+	for ; more && len(cached) > 0; cached = cached[1:] {
+		more = visit(cached[0].name, cached[0])
+	}
+}
