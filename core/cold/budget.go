@@ -10,7 +10,7 @@ import (
 
 // ErrOverBudget means that the node's hot bytes have reached the reject watermark. The append can be retried after a
 // flush.
-var ErrOverBudget = errors.New("hot byte budget is exhausted")
+var ErrOverBudget = errors.New("hot byte budget is exhausted (--hot-bytes)")
 
 // Watermarks are the thresholds of hot (in-memory) bytes for flushing, evicting and rejecting appends.
 type Watermarks struct {

@@ -96,7 +96,7 @@ func (l listings) write(ctx context.Context, buffered *bufferedResponse, bytes i
 	ctx, cancel := context.WithTimeout(ctx, l.responses.wait)
 	defer cancel()
 	if l.building.Acquire(ctx, bytes) != nil {
-		return store.Unavailable("too many listings in flight")
+		return store.Unavailable("too many listings in flight (--max-answer-bytes)")
 	}
 	defer l.building.Release(bytes)
 	document, err := build()

@@ -30,7 +30,7 @@ var (
 	errCoding      = errors.New("body has an encoding that is not supported")
 	errGzip        = errors.New("body is not valid gzip")
 	errDraining    = errors.New("server is shutting down")
-	errConnections = errors.New("the connection limit is reached, and no connection is idle")
+	errConnections = errors.New("the connection limit is reached, and no connection is idle (--max-connections, ulimit -n)")
 )
 
 // errorTable maps the errors of the protocol to statuses and codes. Other errors get status 500.

@@ -61,8 +61,8 @@ func New(opts Options) *Handler {
 		public    = publicURL(o.PublicURL)
 		cachings  = newCachings(&o)
 		buffers   = new(buffer.Pool)
-		responses = newMemory("answers", o.Answers, o.BodyWait, responseStall)
-		requests  = newMemory("request bodies", o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
+		responses = newMemory(answerBodies, o.Answers, o.BodyWait, responseStall)
+		requests  = newMemory(requestBodies, o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
 		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody}
 		settings  = configured.Writes{Settings: o.Settings, Writer: o.Writer, Present: o.Present}
 		pages     = &pageWriter{responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}

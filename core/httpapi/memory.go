@@ -4,7 +4,6 @@ import (
 	"container/list"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -26,7 +25,7 @@ const (
 // memory is the memory budget of all request bodies, or of all responses. When the budget is used up, a request that
 // needs memory evicts (aborts) uploads or downloads: stalled ones, and those of the clients that use the most memory.
 type memory struct {
-	kind       string
+	kind       string        // what the budget is for, and the flag that sets it, for refusals
 	stall      time.Duration // a transfer may be evicted after this long without progress
 	all, large *fair.Budget
 	wait       time.Duration  // longest wait for memory
@@ -36,6 +35,12 @@ type memory struct {
 	mu     sync.Mutex // lock order: a budget's lock first, then mu
 	active list.List  // each *transfer that is waiting for its client; the least recent progress comes first
 }
+
+// These are the values of memory.kind.
+const (
+	requestBodies = "request bodies in flight (--max-inflight-bytes)"
+	answerBodies  = "answers in flight (--max-answer-bytes)"
+)
 
 func newMemory(kind string, size int64, wait, stall time.Duration) *memory {
 	return &memory{kind: kind, stall: stall, all: fair.New(size), large: fair.New(size - size/4), wait: wait}
@@ -66,7 +71,8 @@ type transfer struct {
 	element  *list.Element // in memory.active, or nil
 }
 
-var errEvicted = store.Unavailable("other requests needed the memory of this one")
+var errEvicted = store.Unavailable("other requests needed the memory of this one " +
+	"(--max-inflight-bytes for request bodies, --max-answer-bytes for answers)")
 
 var errLowMemory = store.Unavailable("the server is short of memory")
 
@@ -175,7 +181,7 @@ func (s *reservation) take(ctx context.Context, claim *fair.Claim, has *int64, w
 		}
 	})
 	if err == nil && *has < wants {
-		err = store.Unavailable(fmt.Sprintf("too many %s in flight", s.memory.kind))
+		err = store.Unavailable("too many " + s.memory.kind)
 	}
 	return err
 }

@@ -56,7 +56,11 @@ func TestRoomForSmallBodies(t *testing.T) {
 	s.create("s", "text/plain", "")
 	post := func(size, want int) {
 		t.Helper()
-		s.expect(s.do("POST", "s", strings.Repeat("x", size), "Content-Type", "text/plain"), want)
+		r := s.do("POST", "s", strings.Repeat("x", size), "Content-Type", "text/plain")
+		s.expect(r, want)
+		if want == 503 && !strings.Contains(r.body, "--max-inflight-bytes") {
+			t.Errorf("the refusal does not name its setting: %s", r.body)
+		}
 	}
 	long := hold(t, s, 1<<20, true)
 	post(smallBody, 204)

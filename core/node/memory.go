@@ -77,7 +77,8 @@ func (m *memory) admit(group uint32, c *stream.Command) (size int64, err error) 
 // checkSize refuses a client's command that some replica of its group could never hold.
 func (m *memory) checkSize(group uint32, c *stream.Command) error {
 	if most := m.limit(group).Write; int64(len(c.Data)) > most {
-		return fmt.Errorf("%w: the member with the least memory takes %d bytes, and this has %d", store.ErrTooLarge, most, len(c.Data))
+		return fmt.Errorf("%w: the member with the least memory takes %d bytes, and this has %d (its --max-body and --hot-bytes)",
+			store.ErrTooLarge, most, len(c.Data))
 	}
 	return nil
 }

@@ -247,7 +247,8 @@ func (p *proposer) explainLimit(id uint32, c *stream.Command, refusal error) err
 		return fmt.Errorf("%w: --max-producers is %d, and all %[2]d have written within the last 10 minutes",
 			refusal, cmp.Or(c.Limits.Producers, stream.DefaultMaxProducers))
 	case refusal == stream.ErrTooManyTemporaryProducers:
-		return fmt.Errorf("%w: the limit is %d, and all have written within the last 2 minutes", refusal, c.Limits.TemporaryProducers())
+		return fmt.Errorf("%w: the limit is %d, and all have written within the last 2 minutes; it follows --max-producers up to %d",
+			refusal, c.Limits.TemporaryProducers(), stream.Limits{}.TemporaryProducers())
 	}
 	return refusal
 }

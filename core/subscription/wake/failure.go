@@ -96,7 +96,8 @@ func (e WebhookError) Message(leaseTTL int64) string {
 	case LeaseExpired:
 		return fmt.Sprintf(`the lease of %v expired after the receiver had accepted the wake; answer {"done":true}, or call callback_url before each expiry, and with done at the end`, lease)
 	case NoAddress:
-		return "the receiver's host has no address that the server may connect to; check its DNS record, which must have only public addresses"
+		return "the receiver's host has no address that the server may connect to; check its DNS record, which must have only public addresses; " +
+			"localhost needs --allow-loopback-webhooks"
 	case Refused:
 		return "the receiver refused the connection; check that it runs, and the port in the URL"
 	case ConnectionFailed:

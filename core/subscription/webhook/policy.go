@@ -32,7 +32,7 @@ func (p Policy) CheckURL(raw string) error {
 	case target.User != nil:
 		return fmt.Errorf("%w: it carries credentials", ErrRejected)
 	case namesLoopback(host) && !p.AllowLoopback:
-		return fmt.Errorf("%w: loopback targets are for development only", ErrRejected)
+		return fmt.Errorf("%w: loopback targets need a server with --allow-loopback-webhooks", ErrRejected)
 	case target.Scheme == "https":
 	case target.Scheme != "http":
 		return fmt.Errorf("%w: the scheme must be https", ErrRejected)

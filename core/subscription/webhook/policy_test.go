@@ -3,6 +3,7 @@ package webhook
 import (
 	"errors"
 	"net/netip"
+	"strings"
 	"testing"
 )
 
@@ -56,6 +57,9 @@ func TestCheckURL(t *testing.T) {
 			err := policy.CheckURL(c.url)
 			if got := err == nil; got != want || err != nil && !errors.Is(err, ErrRejected) {
 				t.Errorf("%+v: CheckURL(%q) = %v", policy, c.url, err)
+			}
+			if err != nil && c.develop && !strings.Contains(err.Error(), "--allow-loopback-webhooks") {
+				t.Errorf("CheckURL(%q) does not name the flag that permits it: %v", c.url, err)
 			}
 		}
 	}

@@ -177,10 +177,10 @@ func (all *budgets) acquire(who *client, name string, rateOnly bool, clock func(
 			continue
 		}
 		a.ungranted = a.bucket != "" && a.rule.limit.Load().Shared && !who.grants.InBucket(bucket)
-		e, wait := all.shards[maphash.Comparable(all.seed, a)%shards].acquire(a, rateOnly, now)
-		if wait > 0 {
+		e, err := all.shards[maphash.Comparable(all.seed, a)%shards].acquire(a, rateOnly, now)
+		if err != nil {
 			acquired.refund(now)
-			return nil, &access.Throttled{After: wait}
+			return nil, err
 		}
 		acquired = append(acquired, e)
 	}
@@ -198,9 +198,9 @@ func (all charges) refund(now time.Time) {
 	}
 }
 
-// acquire charges a request to the account's budget, and returns the charge and a zero duration. If the budget's limit
-// on concurrency or rate is reached, it charges nothing, and returns how long the client should wait before it retries.
-func (s *budgetShard) acquire(a account, rateOnly bool, now time.Time) (charge, time.Duration) {
+// acquire charges a request to the account's budget. If the budget's limit on concurrency or rate
+// is reached, it charges nothing, and returns an *access.Throttled that names the policy's key.
+func (s *budgetShard) acquire(a account, rateOnly bool, now time.Time) (charge, error) {
 	s.Lock()
 	defer s.Unlock()
 	b := s.of[a]
@@ -213,20 +213,22 @@ func (s *budgetShard) acquire(a account, rateOnly bool, now time.Time) (charge, 
 	}
 	b.setLimit(a.rule.limit.Load(), now)
 	if limit := b.limit.Concurrent; !rateOnly && limit > 0 && b.open >= limit {
-		return charge{}, retryConcurrent
+		return charge{}, fmt.Errorf("%w: the policy's concurrent allows %d at a time",
+			&access.Throttled{After: retryConcurrent}, limit)
 	}
 	e := charge{budget: b, rateOnly: rateOnly}
 	if b.rate != nil {
 		e.reserved = b.rate.ReserveN(now, 1)
 		if wait := e.reserved.DelayFrom(now); wait > 0 {
 			e.reserved.CancelAt(now)
-			return charge{}, wait
+			return charge{}, fmt.Errorf("%w: the policy's requests-per-second allows %v",
+				&access.Throttled{After: wait}, b.limit.Rate)
 		}
 	}
 	if !rateOnly {
 		b.open++
 	}
-	return e, 0
+	return e, nil
 }
 
 // evict deletes one budget to make room for a new one, and reports whether it did. It chooses from a sample of the

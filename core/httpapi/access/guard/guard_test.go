@@ -256,6 +256,8 @@ concurrent = 1
 	_, err := f.ask("ann", "v1/a")
 	if refused, ok := errors.AsType[*access.Throttled](err); !ok || refused.After != 100*time.Millisecond {
 		t.Errorf("beyond the burst: %v", err)
+	} else if !strings.Contains(err.Error(), "requests-per-second allows 10") {
+		t.Errorf("the refusal does not name its key: %v", err)
 	}
 	f.now = f.now.Add(100 * time.Millisecond)
 	if _, err := f.ask("ann", "v1/a"); err != nil {
@@ -270,6 +272,8 @@ concurrent = 1
 	}
 	if _, err := f.ask("bob", "v1/a"); !errors.Is(err, access.ErrThrottled) {
 		t.Errorf("a second request at the same time: %v", err)
+	} else if !strings.Contains(err.Error(), "concurrent allows 1 ") {
+		t.Errorf("the refusal does not name its key: %v", err)
 	}
 	if _, err := f.question("PUT", "bob", access.Append, "v1/a"); !errors.Is(err, access.ErrThrottled) {
 		t.Errorf("a snapshot at the same time: %v", err)
