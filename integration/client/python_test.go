@@ -3,22 +3,18 @@ package client
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 
 	"ursula/integration/deployment"
 	"ursula/integration/harness"
-	"ursula/integration/manual"
 	"ursula/integration/wire"
 )
 
@@ -45,19 +41,6 @@ func TestPythonClientHasTheDocumentedLimits(t *testing.T) {
 		harness.Parallel(t)
 		python(t, "limits.py", deployment.Edges(t, 1, flags...).URL()+wire.Root+"limits")
 	})
-}
-
-func TestPythonPage(t *testing.T) {
-	harness.Parallel(t)
-	page := manual.Read(t, "docs/use/python.md")
-	server := harness.Start(t, harness.Config{})
-	for _, heading := range []string{"Use it", "Stop the official client at the end"} { // the second reads what the first wrote
-		example := page.Section(heading)
-		program := strings.ReplaceAll(example[0].Text, "http://127.0.0.1:4437", server.URL())
-		if output := python(t, "-c", program); output != example[1].Text {
-			t.Errorf("%s: the example printed %q; the page shows %q", heading, output, example[1].Text)
-		}
-	}
 }
 
 // TestPythonRecipeSurvivesFailures loses the first response to each request. After the fifth append
@@ -110,29 +93,6 @@ func TestPythonRecipeSurvivesFailures(t *testing.T) {
 func TestPythonWorker(t *testing.T) {
 	harness.Parallel(t)
 	python(t, "worker_cases.py", harness.Start(t, harness.Config{}).URL())
-}
-
-// TestPythonWorkerExample runs the page's program until it has printed what the page shows, and then sends SIGTERM.
-func TestPythonWorkerExample(t *testing.T) {
-	harness.Parallel(t)
-	server := harness.Start(t, harness.Config{})
-	example := manual.Read(t, "docs/use/workers.md").Section("In Python")
-	cmd := pythonCommand(t, "-u", "-c", strings.ReplaceAll(example[0].Text, "http://127.0.0.1:4437", server.URL()))
-	cmd.Stderr = t.Output()
-	stdout, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	output := make([]byte, len(example[1].Text))
-	if _, err := io.ReadFull(stdout, output); err != nil || string(output) != example[1].Text {
-		t.Errorf("the example printed %q (%v); the page shows %q", output, err, example[1].Text)
-	}
-	if err := errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()); err != nil {
-		t.Errorf("after SIGTERM: %v", err)
-	}
 }
 
 // runPython runs the Python client against a server.

@@ -86,6 +86,7 @@ func isSelected(group, test string) bool {
 }
 
 // usual returns the tests of a run that is not long, by group. Both releases must have them.
+// From 0.8 on, TestExamples/reading of integration/manual replaces TestPythonPage and TestGoProgram.
 func usual() map[string][]string {
 	return map[string][]string{
 		"clients": {

@@ -1,7 +1,9 @@
 package manual
 
 import (
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -9,13 +11,17 @@ import (
 // command is one command of an example.
 type command struct {
 	origin  string // file and line, for failures
+	page    string // empty for a scenario's own commands
 	host    string
 	script  string
 	output  string // as the page shows it
 	checked bool   // the page shows the output; "sh" blocks and scenario steps do not
 }
 
-const defaultHost = "node1"
+const (
+	defaultHost   = "node1"
+	readersServer = "http://127.0.0.1:4437"
+)
 
 // commands splits a block. An "sh" block is one script, and a "console" block has a prompt
 // before each command: "$ ", or "node2$ " for another host.
@@ -40,6 +46,39 @@ func commands(origin string, block Block) (list []command) {
 	return list
 }
 
+// program returns the commands that save a page's program as main.EXTENSION and, if it names the
+// reader's server, run it. A "text" block directly after it is its output.
+func program(origin string, block, next Block) []command {
+	file, run := "", ""
+	switch block.Language {
+	case "js", "ts": // the latter without types, which Node 20 does not know
+		file, run = "main.mjs", "node main.mjs"
+	case "python":
+		file, run = "main.py", "python3 -u main.py"
+	case "go":
+		file, run = "main.go", "go run main.go"
+	default:
+		return nil
+	}
+	save := command{origin: origin, host: defaultHost, script: fmt.Sprintf("cat >%s <<'END'\n%sEND", file, block.Text)}
+	switch {
+	case strings.Contains(block.Text, readersServer):
+		return []command{save, command{origin: origin, host: defaultHost, script: run}.showing(block, next)}
+	case block.Language == "go":
+		return []command{save} // the page has the command that runs it
+	}
+	return nil // a fragment
+}
+
+// showing returns the command of a block with the output in the next block, if that is text in the
+// same section.
+func (c command) showing(block, next Block) command {
+	if next.Language == "text" && next.Section == block.Section {
+		c.output, c.checked = next.Text, true
+	}
+	return c
+}
+
 // server reports whether the command stays in the foreground until its service is stopped.
 func (c command) server() bool {
 	return strings.HasPrefix(c.script, "ursula serve") || strings.HasPrefix(c.script, "ursula edge")
@@ -56,9 +95,11 @@ func (c command) polls() bool {
 
 // matches compares actual output with the page. "..." matches any text, white space may differ,
 // and so may the values that change from run to run. A page may omit and reorder HTTP headers.
+// curl succeeds whatever the status is, so where a page shows no output, the refusals in it must be
+// those that the script announces with comments such as "# 409".
 func (c command) matches(actual string) bool {
 	if !c.checked {
-		return true
+		return c.page == "" || slices.Equal(statuses(`"status":([45]\d\d)`, actual), statuses(`# ([45]\d\d)\b`, c.script))
 	}
 	want := normalize(strings.TrimSuffix(strings.TrimSpace(c.output), "^C"))
 	actual = regexp.MustCompile(`(?m)^[\w-]+: .*\r\n`).ReplaceAllStringFunc(actual, func(header string) string {
@@ -67,6 +108,14 @@ func (c command) matches(actual string) bool {
 	})
 	pattern := regexp.MustCompile(` ?\\\.\\\.\\\. ?`).ReplaceAllString(regexp.QuoteMeta(want), ".*")
 	return regexp.MustCompile("^" + pattern + "$").MatchString(normalize(actual))
+}
+
+// statuses returns the first group of each match.
+func statuses(pattern, text string) (list []string) {
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		list = append(list, m[1])
+	}
+	return list
 }
 
 func normalize(text string) string {
@@ -105,6 +154,24 @@ func TestOutputIsCompared(t *testing.T) {
 	} {
 		if got := (command{output: c.page, checked: true}).matches(c.actual); got != c.want {
 			t.Errorf("page %q, actual %q: match is %v", c.page, c.actual, got)
+		}
+	}
+}
+
+func TestRefusalsMustBeAnnounced(t *testing.T) {
+	const refusal = `{"code":"stream-exists","status":409}`
+	for _, c := range []struct {
+		script, actual string
+		want           bool
+	}{
+		{"curl # 201, or 409 if it exists", "", true},
+		{"curl # 201, or 409 if it exists", refusal, false},
+		{"curl # 409 while it has streams", refusal, true},
+		{"curl # 409 while it has streams", "", false},
+		{"curl # 412", refusal, false},
+	} {
+		if got := (command{page: "page.md", script: c.script}).matches(c.actual); got != c.want {
+			t.Errorf("script %q, actual %q: match is %v", c.script, c.actual, got)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,24 +19,56 @@ import (
 	"ursula/integration/s3server"
 )
 
-// executed reports whether every shell block of a page must be run or marked as not run.
+// executed reports whether every example of a page must be run or marked as not run.
 func executed(page string) bool {
 	if path.Dir(page) == "docs/operate" { // but for the pages whose examples need AWS or other services, or have tests of their own
 		return !slices.Contains([]string{"access.md", "aws.md", "aws-runbooks.md", "cdn.md", "costs.md", "deletion.md", "lambda.md"}, path.Base(page))
 	}
-	return path.Dir(page) == "docs/examples" || slices.Contains([]string{
-		"README.md", "docs/use/quickstart.md", "docs/use/command-line.md", "docs/use/following.md", "docs/reference/configuration.md",
-		"docs/reference/limits.md", "docs/use/subscriptions.md",
-	}, page)
+	return slices.Contains([]string{"docs/use", "docs/examples"}, path.Dir(page)) ||
+		slices.Contains([]string{"README.md", "docs/reference/configuration.md", "docs/reference/limits.md"}, page)
 }
 
 func scenarios(t *testing.T) []string {
 	return slices.DeleteFunc(files(t, ".scenario"), func(file string) bool { return path.Dir(file) != "integration/manual/testdata" })
 }
 
+// examples returns the commands of a page's section, or without a heading those of the whole page.
+// A TOML example that starts with a comment naming a file in /etc/ursula is installed on all hosts.
+func examples(t *testing.T, page, heading string) (steps []command) {
+	t.Helper()
+	parsed := Read(t, page)
+	blocks := parsed.Blocks
+	if heading != "" {
+		blocks = parsed.Section(heading)
+	}
+	for i, block := range blocks {
+		var next Block
+		if i+1 < len(blocks) {
+			next = blocks[i+1]
+		}
+		origin := fmt.Sprint(page, ":", block.Line)
+		name, configuration := strings.CutPrefix(block.Text, "# /etc/ursula/")
+		switch {
+		case block.NotRun != "":
+		case configuration && block.Language == "toml":
+			script := fmt.Sprintf("install_everywhere %s <<'END'\n%sEND", strings.Fields(name)[0], block.Text)
+			steps = append(steps, command{origin: origin, host: defaultHost, script: script})
+		case block.Language == "console":
+			steps = append(steps, commands(origin, block)...)
+		case block.Shell():
+			steps = append(steps, commands(origin, block)[0].showing(block, next))
+		default:
+			steps = append(steps, program(origin, block, next)...)
+		}
+	}
+	for i := range steps {
+		steps[i].page = page
+	}
+	return steps
+}
+
 // scenario reads a file of testdata. Its lines are comments, commands with a prompt, and
-// "run PAGE#SECTION", which stands for the examples in that section. A TOML example that
-// starts with a comment naming a file in /etc/ursula is installed on all hosts.
+// "run PAGE" or "run PAGE#SECTION", which stand for the examples there.
 func scenario(t *testing.T, file string) (steps []command) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, file))
@@ -54,19 +87,11 @@ func scenario(t *testing.T, file string) (steps []command) {
 			continue
 		}
 		page, heading, _ := strings.Cut(section, "#")
-		before := len(steps)
-		for _, block := range Read(t, page).Section(heading) {
-			origin := fmt.Sprint(page, ":", block.Line)
-			if name, ok := strings.CutPrefix(block.Text, "# /etc/ursula/"); ok && block.Language == "toml" {
-				script := fmt.Sprintf("install_everywhere %s <<'END'\n%sEND", strings.Fields(name)[0], block.Text)
-				steps = append(steps, command{origin: origin, host: defaultHost, script: script})
-			} else if block.Shell() && block.NotRun == "" {
-				steps = append(steps, commands(origin, block)...)
-			}
-		}
-		if len(steps) == before {
+		found := examples(t, page, heading)
+		if len(found) == 0 {
 			t.Fatalf("%s:%d: %s has no examples", file, i+1, section)
 		}
+		steps = append(steps, found...)
 	}
 	return steps
 }
@@ -80,11 +105,46 @@ func TestEveryExampleIsRunOrMarked(t *testing.T) {
 		}
 	}
 	for _, page := range files(t, ".md") {
-		for _, block := range Read(t, page).Blocks {
-			if origin := fmt.Sprint(page, ":", block.Line); executed(page) && block.Shell() && block.NotRun == "" && !run[origin] {
-				t.Errorf("%s: no scenario runs this block; add it to one, or mark it with <!-- not run: REASON -->", origin)
+		if !executed(page) {
+			continue
+		}
+		for _, step := range examples(t, page, "") {
+			if !run[step.origin] {
+				t.Errorf("%s: no scenario runs this block; add it to one, or mark it with <!-- not run: REASON -->", step.origin)
+				run[step.origin] = true // one error for each block
 			}
 		}
+	}
+}
+
+// TestTheUsersPagesRunInReadingOrder checks that reading.scenario has all examples of the README and
+// of docs/use, each page from top to bottom, and the pages in the order of the manual's index.
+func TestTheUsersPagesRunInReadingOrder(t *testing.T) {
+	harness.Parallel(t)
+	pages := []string{"README.md"}
+	for _, link := range regexp.MustCompile(`\]\((use/[\w-]+\.md)\)`).FindAllStringSubmatch(Read(t, "docs/README.md").Prose, -1) {
+		if page := "docs/" + link[1]; !slices.Contains(pages, page) {
+			pages = append(pages, page)
+		}
+	}
+	for _, page := range files(t, ".md") {
+		if path.Dir(page) == "docs/use" && !slices.Contains(pages, page) {
+			t.Errorf("docs/README.md has no link to %s as a whole", page)
+		}
+	}
+	var want, got []string
+	for _, page := range pages {
+		for _, step := range examples(t, page, "") {
+			want = append(want, step.origin)
+		}
+	}
+	for _, step := range scenario(t, "integration/manual/testdata/reading.scenario") {
+		if slices.Contains(pages, step.page) {
+			got = append(got, step.origin)
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the scenario runs\n%v\nand a reader\n%v", slices.Compact(got), slices.Compact(want))
 	}
 }
 
@@ -115,17 +175,18 @@ type site struct {
 	requests io.Writer
 	statuses *bufio.Scanner
 	stop     context.CancelFunc
+	pages    map[string]string // by host: the page whose variables its shell has
 }
 
 func newSite(t *testing.T, gateway string) *site {
 	t.Helper()
 	var err error
 	ctx, stop := context.WithCancel(t.Context())
-	s := &site{t: t, dir: t.TempDir(), stop: stop}
+	s := &site{t: t, dir: t.TempDir(), stop: stop, pages: map[string]string{}}
 	// All processes of the PID namespace end with site.sh, which ends when its input does.
 	cmd := exec.CommandContext(ctx, "unshare", "--map-root-user", "--net", "--mount", "--pid", "--mount-proc", "--kill-child",
 		"bash", "testdata/site.sh", s.dir, os.Getenv(harness.BinaryVar), gateway)
-	cmd.Env, cmd.Stderr = []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin"}, t.Output()
+	cmd.Env, cmd.Stderr = environment(t), t.Output()
 	if s.requests, err = cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
@@ -150,15 +211,36 @@ func newSite(t *testing.T, gateway string) *site {
 	return s
 }
 
-// run executes a command, and fails the test unless it succeeds with the documented output.
+// environment returns the variables of a site. Go programs are built there from the caches alone.
+func environment(t *testing.T) []string {
+	t.Helper()
+	env := []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin", "CHECKOUT=" + harness.Path(t), "GOPROXY=off", "GOSUMDB=off", "GOWORK=off"}
+	names := []string{"GOCACHE", "GOMODCACHE", "GOFLAGS", "GOTOOLCHAIN", "CGO_ENABLED"}
+	values, err := exec.CommandContext(t.Context(), "go", append([]string{"env"}, names...)...).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, value := range strings.Split(string(values), "\n")[:len(names)] {
+		env = append(env, names[i]+"="+value)
+	}
+	return env
+}
+
+// run executes a command, and fails the test unless it succeeds with the documented output. Each
+// page starts in a new shell, and so does the command after a server, which occupies its own.
 func (s *site) run(c command) {
 	s.t.Helper()
 	s.t.Logf("%s: %s$ %s", c.origin, c.host, c.script)
 	defer time.AfterFunc(stepTimeout, s.stop).Stop()
+	if c.page != "" && c.page != s.pages[c.host] {
+		s.pages[c.host] = c.page
+		s.shell(c.host, "another_shell")
+	}
 	script := c.script
 	switch {
 	case c.server():
 		script = "start_server " + quote(script)
+		defer s.shell(c.host, "another_shell")
 	case c.interrupted():
 		s.shell(c.host, "follow "+quote(script))
 		defer s.shell(c.host, "interrupt")

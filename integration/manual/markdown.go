@@ -3,13 +3,21 @@
 // the links in all Markdown files. Other tests use its Markdown reader to run their own pages.
 //
 // The scenarios in testdata decide the order in which sections run, and supply the steps that
-// a page describes only in prose. To add an example, write it into the page and name its section
-// in a scenario. Every command must succeed, and in a "console" block its output must match the
-// page, where "..." stands for any text. A last line "^C" marks a command that runs until it is
-// interrupted, and a comment "# after ..." one that is repeated until its output matches. A block
-// that cannot run here needs "<!-- not run: REASON -->" on the line above it.
+// a page describes only in prose. reading.scenario runs the README and docs/use against one server,
+// so each of those pages needs names of its own. To add an example, write it into the page and name
+// its page or section in a scenario.
 //
-// The examples need Linux with user namespaces, and unshare, nsenter, ip, curl, jq and openssl.
+//   - Every command must succeed. Its output must match the page, in a "console" block or in a
+//     "text" block after it, where "..." stands for any text. Where a page shows no output, a
+//     refusal needs a comment that begins with its status.
+//   - A program in JavaScript, Python or Go is run if it names http://127.0.0.1:4437.
+//   - A last line "^C" marks a command that runs until it is interrupted, and a comment
+//     "# after ..." one that is repeated until its output matches.
+//   - Variables and functions last until the end of the page, or until the shell starts a server.
+//   - A block that cannot run here needs "<!-- not run: REASON -->" on the line above it.
+//
+// The examples need Linux with user namespaces; unshare, nsenter, ip, curl, jq and openssl; and the
+// packages of "make e2e-tools".
 package manual
 
 import (

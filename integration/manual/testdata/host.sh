@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Usage: host.sh NAME ADDRESS, started by site.sh in new network and mount namespaces.
-# The shell of one host, with its own /etc, /var, /srv and /mnt. Variables persist between commands.
+# The shell of one host, with its own /etc, /var, /srv and /mnt. Variables persist between commands,
+# until another_shell.
 # shellcheck disable=SC2317,SC2329 # the examples and scenarios call the functions
 set -euo pipefail
 host=$1 disk=$HOSTS/$1 log=$DIR/$1.log
@@ -58,7 +59,12 @@ follow() {
     follower=$!
 }
 followed() { cat "$disk/followed"; }
-interrupt() { kill "$follower"; }
+interrupt() {
+    kill "$follower"
+    wait "$follower"
+    # shellcheck disable=SC2034 # for the scenarios
+    interrupted=$?
+}
 
 # install_everywhere NAME copies its input to /etc/ursula/NAME on all hosts.
 install_everywhere() {
@@ -88,6 +94,22 @@ start_versioned_s3() {
         --aws-sigv4 "aws:amz:$AWS_REGION:s3" --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
         -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
 }
+
+# keep NAME... makes a scenario's variables or functions outlast another_shell.
+declare -A kept=()
+keep() { for name; do kept[$name]=1; done; }
+
+# another_shell forgets the variables and functions that the examples have defined.
+another_shell() {
+    PATH=$first_path
+    for name in $(compgen -A variable -A function); do
+        [[ -v kept[$name] ]] || unset "$name"
+    done
+}
+
+first_path=$PATH
+# shellcheck disable=SC2046 # one word for each name
+keep $(compgen -A variable -A function) name status service supervisor follower FUNCNAME
 
 # A script fails if any of its commands does.
 set +eu
