@@ -119,10 +119,19 @@ func (c catalog) create(
 	if err != nil {
 		return err
 	}
-	if err := awaitRequest(ctx); err != nil {
-		return wrap("create", err)
+	for { // the client may never return, so the draft must not hold memory that others need
+		wait, cancel := context.WithTimeout(ctx, workWait/4)
+		err := awaitRequest(wait)
+		cancel()
+		switch {
+		case err == nil:
+			return c.commit(ctx, d)
+		case ctx.Err() != nil:
+			return wrap("create", ctx.Err())
+		case a.blocksOthers():
+			return stream.ErrMetadataConflict // a request that has joined since begins again
+		}
 	}
-	return c.commit(ctx, d)
 }
 
 // checkID admits ids that need no escaping in keys, paths and logs.

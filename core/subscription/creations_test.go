@@ -86,6 +86,29 @@ func TestACreationCommitsOnlyForARequest(t *testing.T) {
 	}
 }
 
+// With the smaller budget a listing takes the overdraft. Two of them fill the larger one.
+func TestAnAbandonedCreationYieldsItsMemory(t *testing.T) {
+	config := wake.Config{Type: wake.PullWake, Pattern: "jobs/*", WakeStream: "wake/pool", LeaseTTL: 10_000}
+	for work, abandoned := range map[int64][]string{4 << 20: {"a"}, 9 << 20: {"a", "b"}} {
+		withHistory(t, 10, subscription.Limits{Work: work}, func(j *jobs) {
+			j.streams.Fail(func(string, string) error { time.Sleep(time.Second); return nil })
+			for _, id := range abandoned {
+				ctx, cancel := context.WithTimeout(j.t.Context(), 300*time.Millisecond)
+				_, _, err := j.Create(ctx, id, base, config)
+				cancel()
+				j.wantErr(err, context.DeadlineExceeded)
+			}
+			time.Sleep(30 * time.Second)
+			j.streams.Fail(func(string, string) error { return nil })
+			for _, id := range append([]string{"other"}, abandoned...) {
+				if _, created, err := j.Create(j.t.Context(), id, base, config); !created || err != nil {
+					j.t.Errorf("%d bytes, %s: created is %t: %v", work, id, created, err)
+				}
+			}
+		})
+	}
+}
+
 func TestAClientThatRetriesLearnsOfARefusal(t *testing.T) {
 	withHistory(t, 1100, subscription.Limits{Links: 1}, func(j *jobs) {
 		j.streams.Create("jobs/y")

@@ -21,6 +21,8 @@ type memory struct {
 	workLimit int64
 	work      *semaphore.Weighted // for what operations read and build
 	overdraft chan struct{}       // has an element while one operation uses what it needs, whatever is free
+
+	awaitWork, awaitOverdraft atomic.Int32 // operations that wait for each
 }
 
 func newMemory(l Limits) *memory {
@@ -80,11 +82,15 @@ func (a *allowance) expect(ctx context.Context, n int64) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, workWait)
 	defer cancel()
 	if ordinary && a.granted == 0 {
+		m.awaitWork.Add(1)
+		defer m.awaitWork.Add(-1)
 		if err = m.work.Acquire(ctx, want); err == nil {
 			a.granted = want
 		}
 		return wrap("wait for memory", err)
 	}
+	m.awaitOverdraft.Add(1)
+	defer m.awaitOverdraft.Add(-1)
 	select {
 	case m.overdraft <- struct{}{}:
 		a.overdrawn = true
@@ -92,6 +98,12 @@ func (a *allowance) expect(ctx context.Context, n int64) (err error) {
 	case <-ctx.Done():
 		return wrap("wait for memory", ctx.Err())
 	}
+}
+
+// blocksOthers reports whether another operation waits for memory that this one holds.
+func (a *allowance) blocksOthers() bool {
+	m := a.memory
+	return a.granted > 0 && m.awaitWork.Load() > 0 || a.overdrawn && m.awaitOverdraft.Load() > 0
 }
 
 // reset forgets a draft. The operation keeps its grant, so that it does not queue again after a conflict.
