@@ -81,7 +81,7 @@ func (c command) showing(block, next Block) command {
 
 // server reports whether the command stays in the foreground until its service is stopped.
 func (c command) server() bool {
-	return strings.HasPrefix(c.script, "ursula serve") || strings.HasPrefix(c.script, "ursula edge")
+	return regexp.MustCompile(`(?s)^ursula (serve|edge)\b(.*[^&])?$`).MatchString(c.script)
 }
 
 // interrupted reports whether the reader ends the command with Ctrl-C.

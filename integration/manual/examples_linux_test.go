@@ -152,7 +152,11 @@ func TestExamples(t *testing.T) {
 	t.Parallel()
 	gateway := s3server.Program(t)
 	for _, file := range scenarios(t) {
-		t.Run(strings.TrimSuffix(path.Base(file), ".scenario"), func(t *testing.T) {
+		if strings.HasSuffix(file, ".long.scenario") && !harness.Long() {
+			continue
+		}
+		name, _, _ := strings.Cut(path.Base(file), ".")
+		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
 			s := newSite(t, gateway)
 			for _, step := range scenario(t, file) {
