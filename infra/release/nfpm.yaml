@@ -38,6 +38,9 @@ contents:
   - src: ../../docs/operate/upgrading.md
     dst: /usr/share/doc/ursula/docs/operate/upgrading.md
     file_info: {mode: 0644}
+  - src: ../../docs/operate/upgrading-earlier.md
+    dst: /usr/share/doc/ursula/docs/operate/upgrading-earlier.md
+    file_info: {mode: 0644}
   - src: ../../docs/operate/advisories.md
     dst: /usr/share/doc/ursula/docs/operate/advisories.md
     file_info: {mode: 0644}

@@ -37,7 +37,8 @@ func files(t *testing.T, extensions ...string) (paths []string) {
 	return paths
 }
 
-// TestLinks checks relative links in Markdown, and the pages that code and alert rules name.
+// TestLinks checks relative links in Markdown, and the pages that code and alert rules name, also
+// those of earlier releases.
 func TestLinks(t *testing.T) {
 	harness.Parallel(t)
 	pages := map[string]Page{}
@@ -64,7 +65,7 @@ func TestLinks(t *testing.T) {
 	}
 
 	mention := regexp.MustCompile(`(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
-	for _, name := range files(t, ".go", ".yaml", ".tf", ".sh", ".service") {
+	for _, name := range append(files(t, ".go", ".yaml", ".tf", ".sh", ".service"), "integration/manual/testdata/released-links.txt") {
 		text, err := os.ReadFile(filepath.Join(root, name))
 		if err != nil {
 			t.Fatal(err)
@@ -90,7 +91,7 @@ func TestCommandsAndFlagsExist(t *testing.T) {
 	span := regexp.MustCompile("`([^`]+)`")
 	invocation := regexp.MustCompile(`(?m)(?:^|[$|(] ?|sudo )ursula ([a-z][^|;&#)\n]*)`)
 	for _, name := range files(t, ".md") {
-		if name == "CHANGELOG.md" || name == "docs/operate/upgrading.md" {
+		if name == "CHANGELOG.md" || strings.HasPrefix(name, "docs/operate/upgrading") {
 			continue // they name deprecated flags, which the help omits
 		}
 		page, code := Read(t, name), ""
