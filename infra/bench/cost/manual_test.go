@@ -98,9 +98,13 @@ func (m manual) messages(appends, deliveries, connections float64) Workload {
 }
 
 func (m manual) readme() []passage {
-	headline := phrase("$# a month", whole(m.Month(m.tokens(1_000)).Total()))
-	headline.optional = true
-	return []passage{headline}
+	const streams = 1_000
+	bill, tokens := m.Month(m.tokens(streams)).Total(), streams*30*m.Seconds()
+	return []passage{
+		phrase("the smallest cluster costs # a month", dollars(m.Fixed(Cluster{Nodes: zones, Type: "c7gd.medium"}))),
+		phrase("A million AI tokens cost # cents", fmt.Sprintf("%.1f", 100*bill/(tokens/1e6))),
+		phrase("That is # billion tokens for # a month", whole(tokens/1e9), dollars(bill)),
+	}
 }
 
 func (m manual) sizing() []passage {

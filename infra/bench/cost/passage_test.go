@@ -10,9 +10,8 @@ import (
 
 // passage is a place in a page that has computed text: one value for each group of the pattern.
 type passage struct {
-	pattern  *regexp.Regexp
-	values   []string
-	optional bool
+	pattern *regexp.Regexp
+	values  []string
 }
 
 // phrase finds text in which each # is a number or an amount, and … is any part of a line. Lines may break at any space.
@@ -35,7 +34,7 @@ func table(header []string, rows ...[]string) passage {
 func fill(page string, passages []passage) (filled string, stray []string, err error) {
 	rest := page
 	for _, p := range passages {
-		if !p.optional && !p.pattern.MatchString(page) {
+		if !p.pattern.MatchString(page) {
 			return "", nil, fmt.Errorf("no text matches %s", p.pattern)
 		}
 		page = p.pattern.ReplaceAllStringFunc(page, func(match string) string {
