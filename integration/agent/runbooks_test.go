@@ -134,14 +134,14 @@ func TestRunbooksAfterLosses(t *testing.T) {
 	}
 	down.Wait()
 	d.replace("a", "b", "c")
-	d.instances["b"].run(runbook(t, "Bring a cluster back", 1)[0])
+	d.instances["b"].run(runbook(t, "Most machines are lost at once", 1)[0])
 	d.expect("12")
 
 	d.append("3")
 	d.instances["a"].run(runbook(t, "Go back to a backup", 2)[0]) // flushes
 	d.crash("a", "b", "c")
 	d.replace("a", "b") // the report of the lost machine c stays in the bucket
-	command = runbook(t, "All disks are lost", 1)[0]
+	command = runbook(t, "Most machines are lost at once", 1)[0]
 	d.instances["a"].refuses(command, "--without c")
 	d.instances["a"].run(strings.TrimSpace(command) + " --without c")
 	await(t, func(ctx context.Context) error { return d.at["b"].whole(ctx, 2) })
@@ -291,6 +291,6 @@ func TestDeletingTheIdentityByHand(t *testing.T) {
 
 	startOver()
 	await(t, func(context.Context) error { return d.instances["a"].said("alarm", "data of an earlier cluster") })
-	d.instances["a"].run(runbook(t, "All disks are lost", 1)[0])
+	d.instances["a"].run(runbook(t, "Most machines are lost at once", 1)[0])
 	d.expect("1")
 }

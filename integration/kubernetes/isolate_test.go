@@ -25,7 +25,7 @@ const (
 
 	pauseImage = "registry.example.com/pause:1"
 	lastImage  = "registry.example.com/ursula:last"
-	newImage   = "registry.example.com/ursula:0.9.0" // as in the manual
+	newImage   = "registry.example.com/ursula:VERSION" // as in the manual
 )
 
 func machine(t *testing.T) string { return harness.Path(t, "integration", "kubernetes", "machine.sh") }
