@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Sourced by reading.scenario, to check the examples of docs/use/tokens.md.
+# Sourced by reading.scenario, to check the examples of docs/use/token-streams.md.
 
 count_appends() {
     [[ $(curl -fsS http://127.0.0.1:4437/v1) =~ \"appends_total\":([0-9]+) ]] && appends_total=${BASH_REMATCH[1]}
