@@ -113,10 +113,7 @@ func (c catalog) create(
 	if err := linkExplicit(ctx, d, explicit); err != nil {
 		return err
 	}
-	if err = backfill(ctx, d); err == nil {
-		err = checkQuota(ctx, d, 0)
-	}
-	if err != nil {
+	if err := backfill(ctx, d); err != nil {
 		return err
 	}
 	for { // the client may never return, so the draft must not hold memory that others need
@@ -125,13 +122,24 @@ func (c catalog) create(
 		cancel()
 		switch {
 		case err == nil:
-			return c.commit(ctx, d)
+			return c.commitNew(ctx, d, scope)
 		case ctx.Err() != nil:
 			return wrap("create", ctx.Err())
 		case a.blocksOthers():
 			return stream.ErrMetadataConflict // a request that has joined since begins again
 		}
 	}
+}
+
+// commitNew checks the limits just before the commit, because the draft may be minutes old.
+func (c catalog) commitNew(ctx context.Context, d *draft, scope Scope) error {
+	if err := c.checkRoom(ctx, d.Head.Bucket(), scope); err != nil {
+		return err
+	}
+	if err := checkQuota(ctx, d, 0); err != nil {
+		return err
+	}
+	return c.commit(ctx, d)
 }
 
 // checkID admits ids that need no escaping in keys, paths and logs.

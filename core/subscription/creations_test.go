@@ -185,3 +185,15 @@ func TestADeletionEndsACreationThatARequestWaitsFor(t *testing.T) {
 		j.wantErr(err, subscription.ErrNotFound)
 	})
 }
+
+func TestARetriedCreationObeysTheLimit(t *testing.T) {
+	withHistory(t, 10, subscription.Limits{Subscriptions: 1}, func(j *jobs) {
+		j.streams.Fail(func(string, string) error { time.Sleep(time.Minute); return nil })
+		j.wantErr(j.createBriefly("jobs/*"), context.DeadlineExceeded)
+		j.streams.Fail(func(string, string) error { return nil })
+		_, _, err := j.Create(j.t.Context(), "other", base, wake.Config{Type: wake.PullWake, Pattern: "other/*", WakeStream: "wake/pool", LeaseTTL: 10_000})
+		j.check(err)
+		time.Sleep(90 * time.Second)
+		j.wantErr(j.createBriefly("jobs/*"), subscription.ErrLimit)
+	})
+}
