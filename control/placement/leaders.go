@@ -12,7 +12,7 @@ func (p *movePlanner) evacuate() {
 	for _, g := range p.led() {
 		from := p.member(g.Leader)
 		worst := from.handicap() &^ recovering
-		if !p.wants(g, from) && !p.lacksVoter(g) {
+		if !p.wants(g, from) && !p.lacksVoter(g) && !g.splitting() {
 			worst |= barred
 		}
 		if worst == 0 || g.Hold == HoldSlow && worst < storeFailing {
@@ -37,6 +37,10 @@ func (p *movePlanner) evacuate() {
 		}
 	}
 }
+
+// splitting reports whether some voter may not have applied the group's split yet. Optional transfers
+// wait for that: a replica that has to count its streams first looks caught up, but could not serve.
+func (g Group) splitting() bool { return g.Into != 0 }
 
 func reason(m Member, h handicap) string {
 	switch {
@@ -107,7 +111,7 @@ func newBalancer(p *movePlanner) *leaderBalancer {
 	}
 	led := p.led()
 	for i, g := range led {
-		if g.Hold != HoldNone {
+		if g.Hold != HoldNone || g.splitting() {
 			continue
 		}
 		from, counted := position[g.Leader]

@@ -142,3 +142,20 @@ func TestInterruptionsAreForgottenOnlyWhenLongWorkHasEnded(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyASickLeaderIsReplacedDuringASplit(t *testing.T) {
+	s := newWorkStage(3)
+	for i := range s.view.Groups {
+		s.view.Groups[i].Load.Busy, s.view.Groups[i].Into = false, uint32(3+i)
+	}
+	if s.round() != 0 {
+		t.Errorf("balancing moves a group that is being split: %v", s.view.Groups)
+	}
+	s.view.Groups[2].Into = 0
+	if s.round() != 1 || s.view.Groups[2].Leader == "1" {
+		t.Errorf("the group whose split has ended does not move alone: %v", s.view.Groups)
+	}
+	if s.leader().Health.Slow = "its syncs"; s.round() == 0 {
+		t.Error("a slow leader stays")
+	}
+}

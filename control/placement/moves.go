@@ -262,7 +262,7 @@ func (p *movePlanner) lacksVoter(g Group) bool {
 //   - the group is not being split. Each voter creates the child's initial state from its replica of the parent, and
 //     must keep that replica until the child's state is on disk.
 func (p *movePlanner) removeVoter(g Group) bool {
-	if p.lacksVoter(g) || g.Into != 0 {
+	if p.lacksVoter(g) || g.splitting() {
 		return false
 	}
 	for _, id := range g.Voters {
