@@ -25,7 +25,12 @@ func (h splitHost) SplitState(id uint32) (p routing.Parent, ok bool) {
 	g := h.groups.Get(id)
 	if g != nil {
 		g.View(func(m *stream.Machine) {
-			p = routing.Parent{Child: m.Child(), Children: replica.Children(m), Leads: g.Leads() && m.Err() == nil}
+			p = routing.Parent{
+				Child:    m.Child(),
+				Children: replica.Children(m),
+				Leads:    g.Leads() && m.Err() == nil,
+				Streams:  m.Streams(),
+			}
 		})
 	}
 	return p, g != nil

@@ -26,6 +26,7 @@ type Parent struct {
 	Child    *stream.Child // the initial state of the child of a split in progress, or nil
 	Children []uint32      // the groups that it has given slots to, at the same instant
 	Leads    bool
+	Streams  int
 }
 
 // Host has this node's replicas. Its methods may be called concurrently for different groups.
@@ -153,9 +154,11 @@ const (
 	splitPoll     = 100 * time.Millisecond // between two steps of a split
 	publishedPoll = time.Second            // between two reads of the object store
 
-	// othersWait is how long a prepared leader waits for the other voters, which began at about the same time. One that
+	// A prepared leader waits for the other voters for othersWait, and streamWait more for each stream:
+	// 21 minutes for 10 million. A voter may be busy, or have received the group only just now. One that
 	// takes longer pauses while it applies the split, but must not keep the group from splitting.
 	othersWait = time.Minute
+	streamWait = 120 * time.Microsecond
 )
 
 var errUnpublished = errors.New("readers of the object store do not know the new group yet")
@@ -216,12 +219,12 @@ type wait struct {
 	since time.Time
 }
 
-// over begins the wait for a child unless it has begun, and reports whether it has lasted for othersWait.
-func (w *wait) over(child uint32) bool {
+// over begins the wait for a child unless it has begun, and reports whether it has lasted long enough.
+func (w *wait) over(child uint32, streams int) bool {
 	if w.child != child {
 		*w = wait{child, time.Now()}
 	}
-	return time.Since(w.since) >= othersWait
+	return time.Since(w.since) >= othersWait+time.Duration(streams)*streamWait
 }
 
 // step takes the next step of a group's split. done is true if no split is planned or in progress.
@@ -246,7 +249,7 @@ func (s *Splitter) step(ctx context.Context, id uint32, waiting *wait) (done boo
 		return false, s.record(ctx, id, plan.Into)
 	case int(id) >= s.o.Table.Shared().Initial() && !s.o.Published(ctx, id):
 		return false, errUnpublished // its child's root would precede its own, and a restore would find no root for its slots
-	case !waiting.over(plan.Into) && s.o.Host.OthersPreparing(ctx, id):
+	case !waiting.over(plan.Into, p.Streams) && s.o.Host.OthersPreparing(ctx, id):
 		return false, nil
 	}
 	return false, s.o.Host.BeginSplit(ctx, id, plan.Into, plan.All)

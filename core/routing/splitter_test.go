@@ -114,16 +114,19 @@ func TestASplitWaitsForTheDisksAndThenForTheObjectStore(t *testing.T) {
 func TestASplitWaitsForTheVotersThatPrepare(t *testing.T) {
 	for name, c := range map[string]struct {
 		leads, others bool
+		streams       int
 		after         time.Duration
 		splits        bool
 	}{
-		"a follower only prepares":      {false, false, 0, false},
-		"all are prepared":              {true, false, 0, true},
-		"another voter is still at it":  {true, true, othersWait - time.Second, false},
-		"another voter takes very long": {true, true, othersWait, true},
+		"a follower only prepares":      {false, false, 0, 0, false},
+		"all are prepared":              {true, false, 0, 0, true},
+		"another voter is still at it":  {true, true, 0, othersWait - time.Second, false},
+		"another voter takes very long": {true, true, 0, othersWait, true},
+		"a large group gets more time":  {true, true, 10_000_000, 20 * time.Minute, false},
+		"but not for ever":              {true, true, 10_000_000, 21 * time.Minute, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			host := &lone{parent: Parent{Leads: c.leads}, others: c.others}
+			host := &lone{parent: Parent{Leads: c.leads, Streams: c.streams}, others: c.others}
 			table, err := OpenTable(nil, 1)
 			if err != nil {
 				t.Fatal(err)
