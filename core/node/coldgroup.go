@@ -165,6 +165,8 @@ func (c *coldGroup) Candidates(most int64) (chunks []cold.Chunk) {
 // its earlier proposals. Those that it forwarded in an earlier term can still arrive, but the state rejects such a flush by its
 // term, and such a backup note by its version.
 func (c *coldGroup) Commit(ctx context.Context, f stream.Flush) error {
+	// A compaction moves thousands of idle streams. Appends would wait while the command loaded them.
+	_ = c.g.FetchFlush(&f) // applying the command reads what is missing, and reports any damage
 	term := f.Object >> stream.ObjectTermShift
 	if c.g.Engine.Term() != term {
 		return errOutdated

@@ -46,11 +46,19 @@ func (m *Machine) FetchEntry(entry []byte) (f *Fetch) {
 			m.bucketHasStreams(c.Bucket, c.Now)
 		}
 		if c.Flush != nil {
-			for i := range c.Flush.Ranges {
-				f = m.fetch(f, c.Flush.Ranges[i].Name)
-			}
+			f = m.fetchRanges(f, c.Flush)
 		}
 	})
+	return f
+}
+
+// FetchFlush is like Machine.Fetch, but for all streams that have a range in a flush.
+func (m *Machine) FetchFlush(flush *Flush) *Fetch { return m.fetchRanges(nil, flush) }
+
+func (m *Machine) fetchRanges(f *Fetch, flush *Flush) *Fetch {
+	for i := range flush.Ranges {
+		f = m.fetch(f, flush.Ranges[i].Name)
+	}
 	return f
 }
 

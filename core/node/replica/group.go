@@ -59,7 +59,19 @@ func (g *Group) View(read func(*stream.Machine)) { g.Engine.Replica().View(read)
 // It gives up as awaitDisk does.
 func (g *Group) Fetch(name stream.Name) error {
 	r := g.Engine.Replica()
-	f := r.BeginFetch(name)
+	return g.finishFetch(r, r.BeginFetch(name))
+}
+
+// FetchFlush is Fetch for all streams that have a range in a flush.
+func (g *Group) FetchFlush(flush *stream.Flush) error {
+	r := g.Engine.Replica()
+	if err := g.finishFetch(r, r.BeginFlushFetch(flush)); err != nil {
+		return err
+	}
+	return g.finishFetch(r, r.BeginFlushFetch(flush)) // a spill during the first read discards its result
+}
+
+func (g *Group) finishFetch(r *group.Replica, f *stream.Fetch) error {
 	if f == nil {
 		return nil
 	}

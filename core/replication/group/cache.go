@@ -188,6 +188,11 @@ func (r *Replica) BeginFetch(name stream.Name) *stream.Fetch {
 	return r.fetch(func(m *stream.Machine) *stream.Fetch { return m.Fetch(name) })
 }
 
+// BeginFlushFetch is BeginFetch for all streams that have a range in a flush.
+func (r *Replica) BeginFlushFetch(flush *stream.Flush) *stream.Fetch {
+	return r.fetch(func(m *stream.Machine) *stream.Fetch { return m.FetchFlush(flush) })
+}
+
 // FinishFetch is the rest of Fetch.
 func (r *Replica) FinishFetch(f *stream.Fetch) error {
 	err := f.Read()
