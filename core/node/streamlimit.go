@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// indexShare is the part of the available space that the index may take, together with a rewrite of its largest
-	// group. The rest is for Raft snapshots, tables that a split still shares, and the growth of existing streams.
+	// indexShare is the part of the available space that the index may take, together with the copies that
+	// merges need. The rest is for Raft snapshots, tables that a split still shares, and the growth of existing streams.
 	indexShare = 0.75
 	// minEntrySpace is the least disk space that a further stream is expected to take.
 	minEntrySpace = 128
@@ -37,16 +37,17 @@ type computedLimit struct {
 // indexUse describes the disk that holds the stream index.
 type indexUse struct {
 	entries int64 // of streams, including expired ones
-	bytes   int64 // of all tables
+	bytes   int64 // of the tables in use
 	largest int64 // of one group's tables; the journal refuses entries unless that much stays free
-	free    int64 // apart from what the journal may take
+	free    int64 // including replaced tables, and apart from what the journal may take
 }
 
 // capacity returns how many entries fit, if further ones are like the present ones and are spread like them.
+// It leaves room for two copies of the largest group: one that a merge writes, and one that it has replaced.
 func (u indexUse) capacity() int64 {
 	each, rewrite := float64(minEntrySpace), 1.0
 	if u.bytes > 0 {
-		each, rewrite = max(each, float64(u.bytes)/float64(max(u.entries, 1))), min(float64(u.largest)/float64(u.bytes), 1)
+		each, rewrite = max(each, float64(u.bytes)/float64(max(u.entries, 1))), min(2*float64(u.largest)/float64(u.bytes), 1)
 	}
 	return int64(indexShare * float64(u.bytes+u.free) / (1 + rewrite) / each)
 }
@@ -83,9 +84,17 @@ func (l *streamLimit) explain() string {
 // because a scrape must not wait for a disk that hangs.
 func (n *Node) indexUse() indexUse {
 	streams, expired := countStreams(n.groups)
+	stored, used := n.indexer.tables.Stats().Bytes, int64(0)
+	for _, g := range n.groups.All() {
+		used += g.Engine.Replica().IndexBytes()
+	}
+	used = min(used, stored) // groups share tables after a split
 	return indexUse{
-		entries: streams + expired, bytes: n.indexer.tables.Stats().Bytes, largest: largestIndex(n.groups),
-		free: n.journal.free.Load() - n.options.JournalBytes,
+		entries: streams + expired,
+		bytes:   used,
+		largest: largestIndex(n.groups),
+		// The tables that a merge has replaced stay only until the next snapshot.
+		free: n.journal.free.Load() + stored - used - n.options.JournalBytes,
 	}
 }
 
