@@ -59,6 +59,13 @@ func TestWhoAnswers(t *testing.T) {
 	}
 }
 
+func TestACacheMissIsNotPassedToPeers(t *testing.T) {
+	b := fallback{Store: source{err: objstore.ErrNotCached}, peers: source{content: 'p'}, usable: func() bool { return true }}
+	if _, err := b.Get(objstore.CachedOnly(t.Context()), "a.x", make([]byte, 1), 0); !errors.Is(err, objstore.ErrNotCached) {
+		t.Errorf("the error is %v", err)
+	}
+}
+
 func TestASlowStoreIsSkippedForAWhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := fallback{Store: source{delay: time.Hour}, peers: source{content: 'p'}, usable: func() bool { return true }}

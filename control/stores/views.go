@@ -211,6 +211,9 @@ type fallback struct {
 
 // Get implements objstore.Store.
 func (f *fallback) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if objstore.IsCachedOnly(ctx) { // a miss is no failure of the store
+		return f.Store.Get(ctx, key, dst, offset)
+	}
 	return readWithFallback(ctx, f, dst, func(ctx context.Context, from objstore.Store, dst []byte) (int, error) {
 		return from.Get(ctx, key, dst, offset)
 	})

@@ -65,6 +65,17 @@ func Reread(ctx context.Context) context.Context {
 // IsReread reports whether a context comes from Reread.
 func IsReread(ctx context.Context) bool { return ctx.Value(reread{}) != nil }
 
+type cachedOnly struct{}
+
+// CachedOnly returns a context for reads that must not wait for the store behind a cache. The cache
+// fails them with ErrNotCached instead. A store without a cache answers as usual.
+func CachedOnly(ctx context.Context) context.Context {
+	return context.WithValue(ctx, cachedOnly{}, true)
+}
+
+// IsCachedOnly reports whether a context comes from CachedOnly.
+func IsCachedOnly(ctx context.Context) bool { return ctx.Value(cachedOnly{}) != nil }
+
 type listAll struct{}
 
 // ListAll returns a context for listings that check which objects exist. They include objects that can be read

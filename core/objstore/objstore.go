@@ -22,6 +22,8 @@ var (
 	ErrNotFound = errors.New("object not found")
 	// ErrUnavailable means that the request failed; the object may exist.
 	ErrUnavailable = errors.New("object store is unavailable")
+	// ErrNotCached says that a read with a context of CachedOnly would have had to ask the store.
+	ErrNotCached = errors.New("object is not cached")
 	// ErrTooLarge says that an object has more bytes than the caller accepts.
 	ErrTooLarge = errors.New("object is too large")
 	// ErrConflict means that the condition of a conditional write did not hold.

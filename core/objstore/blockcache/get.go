@@ -22,6 +22,9 @@ func (c *Cache) Get(ctx context.Context, key string, dst []byte, offset int64) (
 		if objstore.IsReread(ctx) {
 			c.Forget(key)
 		}
+		if objstore.IsCachedOnly(ctx) {
+			return 0, objstore.ErrNotCached
+		}
 		return c.store.Get(ctx, key, dst, offset)
 	}
 	for n := 0; ; {
@@ -57,6 +60,9 @@ func (c *Cache) find(ctx context.Context, key string, offset int64, length int) 
 	if size, ok := c.sizes[key]; ok && offset >= size {
 		return nil, nil, io.EOF
 	}
+	if !c.isLoaded(at) && objstore.IsCachedOnly(ctx) {
+		return nil, nil, objstore.ErrNotCached
+	}
 	c.fireTriggers(ctx, at)
 	w := c.windows[at]
 	if w == nil {
@@ -69,6 +75,14 @@ func (c *Cache) find(ctx context.Context, key string, offset int64, length int) 
 		w.readers++
 	}
 	return w, nil, nil
+}
+
+// isLoaded reports whether a chunk can be read without waiting for the store. The caller holds c.mu.
+func (c *Cache) isLoaded(at chunk) bool {
+	if w := c.windows[at]; w != nil {
+		return w.lru != nil
+	}
+	return c.disk.find(at) != nil
 }
 
 // await reads from a window once it is loaded.
