@@ -39,6 +39,17 @@ func (w *Watch) Mark() (since time.Time) {
 	return w.began
 }
 
+// MarkAgain is Mark for a reader of incarnation id that has not reached the tail. It reports whether the stream is still there as far
+// as the feed knows, and no events may have been missed since the last mark.
+func (w *Watch) MarkAgain(id uint64) (intact bool) {
+	t := w.topic
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	intact = t.resynced <= w.seen && (t.last.id < id || t.last.id == id && t.last.stage != gone)
+	w.seen = t.version
+	return intact
+}
+
 // Next checks for events after the reader's position: offset, in incarnation id. If the status is Ready, it appends all entries from
 // there on to dst: at least one, and at most Options.WindowEvents.
 func (w *Watch) Next(dst []*Entry, id, offset uint64) ([]*Entry, Status) {

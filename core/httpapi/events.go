@@ -71,11 +71,13 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	if q.records.envelope {
 		q.records.maxRecords = 1
 	}
-	page, err := h.reader.Read(r.Context(), name, q.request(store.PieceBytes))
+	pages := new(store.CatchUp)
+	page, err := pages.Read(r.Context(), h.reader, name, q.request(store.PieceBytes))
 	if err == nil {
 		err = q.records.checkPage(page)
 	}
 	if err == nil && q.knowsEnd && startsAtEnd(page) {
+		pages.Close()
 		watch.Close()
 		noMoreEvents(w, page)
 		return nil, nil, nil
@@ -90,6 +92,7 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	}
 	if err != nil {
 		page.Release()
+		pages.Close()
 		watch.Close()
 		return nil, nil, err
 	}
@@ -97,6 +100,7 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 		h:           h,
 		watch:       watch,
 		name:        name,
+		pages:       pages,
 		incarnation: page.Info.CurrentIncarnation(),
 		mem:         mem,
 		grant:       q.grant,

@@ -39,6 +39,7 @@ type liveReader struct {
 	wire   wire
 	unsent []byte // rest of an SSE event, compressed if the response is, that relay could not write because the socket buffer was full
 	name   stream.Name
+	pages  *store.CatchUp // closed while the reader is at the tail
 	grant  access.Grant
 	mem    reservation // memory of the data being sent
 	timer  *time.Timer
@@ -103,6 +104,7 @@ func (r *liveReader) close() {
 	defer r.grant.End()
 	defer r.watch.Close()
 	defer r.wire.end()
+	r.pages.Close()
 	r.zip.finish()
 	if r.unwatch != nil {
 		r.unwatch()
@@ -115,6 +117,7 @@ func (r *liveReader) close() {
 func (r *liveReader) abandon(page *store.Page) {
 	r.mem.release()
 	page.Release()
+	r.pages.Close()
 	r.watch.Close()
 	r.grant.End()
 	r.h.tracker.endLive()
@@ -143,6 +146,7 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 			}
 		}
 		if caughtUp {
+			r.pages.Close()
 			if status := r.tail(ctx); status != feed.Stale {
 				return status == feed.Idle
 			}
@@ -159,9 +163,11 @@ func (r *liveReader) run(ctx context.Context, page *store.Page) (idle bool) {
 // stream.ErrNotFound if the stream was deleted and created again. It may return a page together with an error, so the
 // caller must always call Release on the result, which may be nil.
 func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
-	r.watch.Mark()
+	if !r.watch.MarkAgain(r.incarnation) {
+		r.pages.Doubt()
+	}
 	q := query{mode: events, from: r.enc.next(), explicit: true, limit: r.enc.limit}
-	page, err := r.h.reader.Read(ctx, r.name, q.request(store.PieceBytes))
+	page, err := r.pages.Read(ctx, r.h.reader, r.name, q.request(store.PieceBytes))
 	if err != nil {
 		return nil, err
 	}

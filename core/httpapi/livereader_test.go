@@ -70,7 +70,8 @@ func startLiveReaderWith(t *testing.T, h *Handler, st *httpapitest.Store, w wire
 		t.Fatal(err)
 	}
 	f := &liveReader{
-		h: h.reads.sse, mem: room, watch: watch, name: nameOf("s"), incarnation: page.Info.CurrentIncarnation(),
+		pages: new(store.CatchUp),
+		h:     h.reads.sse, mem: room, watch: watch, name: nameOf("s"), incarnation: page.Info.CurrentIncarnation(),
 		enc: eventEncoder{frames: h.reads.sse.frames, info: page.Info, encoding: sse.EncodingOf(page.Info.ContentType), cursor: cursor},
 	}
 	f.liveCtx = h.tracker.beginLive()

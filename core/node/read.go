@@ -105,6 +105,9 @@ func (r *reader) Read(ctx context.Context, name stream.Name, q store.ReadRequest
 }
 
 func (r *reader) read(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (*store.Page, error) {
+	if page := r.readOn(ctx, g, q); page != nil {
+		return page, nil
+	}
 	var err error
 	if g.Remote == nil {
 		err = g.Current(ctx)
@@ -174,8 +177,10 @@ func (r *reader) openPage(ctx context.Context, g *replica.Group, plan *stream.Pl
 	buggify.Delay("node: between planning a read and pinning its stream")
 	pinned := false
 	answer, err := page.New(ctx, plan, q, func() store.Source {
-		pinned = g.Remote == nil
-		return r.newSource(g, plan.Info, history, q.Records)
+		return q.CatchUp.Source(origin{g, history, q.Records}, &plan.Info, plan.From, func() store.Source {
+			pinned = g.Remote == nil
+			return r.newSource(g, plan.Info, history, q.Records)
+		})
 	})
 	if err == nil {
 		answer.Copy = r.copyPages

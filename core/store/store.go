@@ -54,7 +54,7 @@ type Reader interface {
 	Head(ctx context.Context, name stream.Name) (stream.Info, error)
 	// Read returns a page and renews a sliding TTL. What the page says of
 	// the tail and of closure is linearizable, unless Info.Unconfirmed or
-	// Info.Age is set. The caller releases the page.
+	// Info.Age is set, or a page of a CatchUp ends before the tail. The caller releases the page.
 	Read(ctx context.Context, name stream.Name, r ReadRequest) (*Page, error)
 }
 
@@ -76,6 +76,9 @@ type ReadRequest struct {
 	Records  bool          // set Piece.Ends; supported by nodes, but not by readers of the object store
 	// Since is when the reader began to wait, if that was before the call. It may share the result of any request that started later.
 	Since time.Time
+	// CatchUp is set by CatchUp.Read: the client reads on to the tail. A Reader that wraps another one passes it on with reads of
+	// the same stream, one at a time.
+	CatchUp *CatchUp
 }
 
 // StartMayMove reports whether r may begin later now than it does in an older state of the stream. Nodes tell readers of

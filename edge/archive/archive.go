@@ -107,7 +107,10 @@ func (w unfolded) Read(ctx context.Context, name stream.Name, request store.Read
 	first.Info.Age, first.Info.Unconfirmed = info.Age, info.Unconfirmed
 	s := &source{reader: r, info: info, began: f.root, known: map[stream.Name]found{name: f}}
 	s.pages = page.Reader{Planner: s, PieceBytes: r.options.PieceBytes, Ahead: true}
-	answer, err := page.New(ctx, &first, request, func() store.Source { return s })
+	answer, err := page.New(ctx, &first, request, func() store.Source {
+		from := origin{r, f.root.Store, f.root.Epoch, info.Tail}
+		return request.CatchUp.Source(from, &first.Info, first.From, func() store.Source { return s })
+	})
 	if err == nil && info.Fork != nil { // otherwise the entry has everything
 		err = unavailable(s.checkStored(ctx, page.Range{Name: name, ID: info.ID, From: answer.From, To: answer.Next}))
 	}
@@ -127,6 +130,13 @@ const (
 	// Serve answers with what the last heartbeat confirmed, and its age.
 	Serve
 )
+
+// origin tells a store.CatchUp which sources can replace each other. A source knows its stream only up to one tail.
+type origin struct {
+	reader      *Reader
+	store       string
+	epoch, tail uint64
+}
 
 // source reads a page's pieces from a stream and from those that it was forked from. It looks each of them up once, and
 // again when one of its objects is gone.

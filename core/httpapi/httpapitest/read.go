@@ -19,8 +19,10 @@ func (s *Store) Read(ctx context.Context, name stream.Name, r store.ReadRequest)
 		return nil, err
 	}
 	return page.New(ctx, &first, r, func() store.Source {
-		s.sources.Add(1)
-		return &source{s, first.Info, r.Records}
+		return r.CatchUp.Source(s, &first.Info, first.From, func() store.Source {
+			s.sources.Add(1)
+			return &source{s, first.Info, r.Records}
+		})
 	})
 }
 
