@@ -61,7 +61,7 @@ func Open(ctx context.Context, o Options) (*Reader, error) {
 		options: o, heartbeats: newHeartbeats(o.Roots, id.Store, cmp.Or(o.HeartbeatEvery, manifest.HeartbeatEvery)), objects: cold.NewReader(o.Objects, 0),
 		entries: manifest.NewReader(o.Roots, o.Objects, id), store: id,
 	}
-	r.folds = configured.NewFolds(unfolded{r})
+	r.folds = configured.NewFolds(unfolded{Reader: r})
 	return r, nil
 }
 
@@ -85,8 +85,21 @@ func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadR
 	return r.folds.Read(ctx, name, request)
 }
 
+// ReadIf is like Read, but first passes the stream's state to wanted. If that refuses, ReadIf
+// returns store.ErrUnavailable without having fetched any of the stream's bytes.
+func (r *Reader) ReadIf(
+	ctx context.Context, name stream.Name, request store.ReadRequest, wanted func(*stream.Info) bool,
+) (*store.Page, error) {
+	folds := r.folds
+	folds.Reader = unfolded{r, func(info *stream.Info) bool { return info.Name != name || wanted(info) }}
+	return folds.Read(ctx, name, request)
+}
+
 // unfolded is a Reader without folds.
-type unfolded struct{ *Reader }
+type unfolded struct {
+	*Reader
+	wanted func(*stream.Info) bool // optional
+}
 
 // Read implements store.Reader.
 func (w unfolded) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
@@ -94,6 +107,9 @@ func (w unfolded) Read(ctx context.Context, name stream.Name, request store.Read
 	f, info, err := r.find(ctx, name)
 	if err != nil {
 		return nil, err
+	}
+	if w.wanted != nil && !w.wanted(&info) {
+		return nil, errNotYet
 	}
 	if err := checkCovered(&info, &request); err != nil {
 		return nil, err

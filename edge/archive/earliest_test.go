@@ -47,6 +47,7 @@ func TestTheEarliestMessageIsNotReadFromAnOldCheckpoint(t *testing.T) {
 		earliest := store.ReadRequest{Earliest: true, Limited: true, Max: 2}
 		expect := func(name stream.Name, want string, withoutNodes bool) {
 			t.Helper()
+			objects.Load(ctx, name) // or the edge would ask the node anyway
 			if got := content(t, edge, name, earliest); string(got) != want {
 				t.Errorf("%s at the edge: %q, want %q", name, got, want)
 			}

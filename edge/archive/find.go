@@ -59,6 +59,7 @@ func (r *Reader) confirm(ctx context.Context, h *heartbeat, slot uint32) (c conf
 
 // Confirmed returns a lower bound of the time at which the group's leader confirmed the reader's view of a stream. ok is false if it is unknown.
 func (r *Reader) Confirmed(ctx context.Context, name stream.Name) (at time.Time, ok bool) {
+	ctx = forManifest(ctx)
 	now, of := time.Now(), slot.Of(name.Affinity(), uint32(r.store.Groups))
 	h, err := r.heartbeatWithRoot(ctx, of)
 	if err != nil {
@@ -159,6 +160,7 @@ type found struct {
 // lookUp finds a stream in the root of its group. If the stream's slot has moved since the cached heartbeat, a newer
 // heartbeat exists: a group writes no root without a slot before the heartbeat names the slot's new owner.
 func (r *Reader) lookUp(ctx context.Context, name stream.Name) (f found, err error) {
+	ctx = forManifest(ctx)
 	of := slot.Of(name.Affinity(), uint32(r.store.Groups))
 	h, err := r.heartbeatWithRoot(ctx, of)
 	for again := true; err == nil; again = false {

@@ -25,27 +25,28 @@ type heartbeat struct {
 	ended   map[stream.Name]manifest.Ended
 }
 
-// heartbeats caches the newest heartbeat. It is refreshed on demand, not in the background, so that a process that was
-// suspended does not use a stale one.
+// heartbeats caches the newest heartbeat. It is refreshed on demand, not by a timer, so that a process that was
+// suspended does not use a stale one, and an idle one makes no requests.
 type heartbeats struct {
 	objects objstore.Conditional
 	store   string        // guarded by lock
 	maxAge  time.Duration // age at which the object store should have a newer heartbeat
 	newest  atomic.Pointer[heartbeat]
-	lock    chan struct{} // a mutex whose wait can be canceled; held while reading the heartbeat
-	polled  time.Time     // guarded by lock
+	polled  atomic.Pointer[time.Time] // when the last read ended; set after newest
+	lock    chan struct{}             // a mutex whose wait can be canceled; held while reading the heartbeat
 }
 
 func newHeartbeats(b objstore.Conditional, store string, every time.Duration) *heartbeats {
-	return &heartbeats{objects: b, store: store, maxAge: every + time.Second, lock: make(chan struct{}, 1)}
+	h := &heartbeats{objects: b, store: store, maxAge: every + time.Second, lock: make(chan struct{}, 1)}
+	h.polled.Store(new(time.Time))
+	return h
 }
 
 // current returns the newest heartbeat, or the cached one if the object store does not answer.
 func (h *heartbeats) current(ctx context.Context) (*heartbeat, error) {
-	if known := h.newest.Load(); known != nil && since(known.written) < h.maxAge {
-		return known, nil
-	}
-	return h.refresh(ctx, func(known *heartbeat) bool { return since(known.written) < h.maxAge || since(h.polled) < pollInterval })
+	return h.refresh(ctx, func(known *heartbeat) bool {
+		return since(known.written) < h.maxAge || since(*h.polled.Load()) < pollInterval
+	})
 }
 
 // after is like current, but always reads the object store if old is still the cached heartbeat.
@@ -55,6 +56,13 @@ func (h *heartbeats) after(ctx context.Context, old *heartbeat) (*heartbeat, err
 
 // refresh reads the heartbeat, unless the cached one suffices.
 func (h *heartbeats) refresh(ctx context.Context, suffices func(known *heartbeat) bool) (*heartbeat, error) {
+	// The second load keeps a poll that has just ended from vouching for the heartbeat that it replaced.
+	if known := h.newest.Load(); known != nil && suffices(known) && h.newest.Load() == known {
+		return known, nil
+	}
+	if objstore.IsCachedOnly(ctx) {
+		return nil, objstore.ErrNotCached
+	}
 	select {
 	case h.lock <- struct{}{}:
 		defer func() { <-h.lock }()
@@ -66,11 +74,12 @@ func (h *heartbeats) refresh(ctx context.Context, suffices func(known *heartbeat
 		return known, nil
 	}
 	read, err := h.read(ctx)
-	h.polled = time.Now()
 	if err != nil && known != nil {
-		return known, nil
+		read, err = known, nil
 	}
 	h.newest.Store(read)
+	now := time.Now()
+	h.polled.Store(&now)
 	return read, err
 }
 

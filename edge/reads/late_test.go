@@ -69,6 +69,7 @@ func TestASlowHeartbeatDoesNotBringBackADeletedStream(t *testing.T) {
 		edge := reads.New(reads.Options{Nodes: n, Reachable: yes, Current: yes})
 		edge.Use(a)
 		read := func() error {
+			a.Load(t.Context(), theName) // so that each heartbeat gets its chance to mislead
 			page, err := edge.Read(t.Context(), theName, store.ReadRequest{Max: 100})
 			page.Release()
 			return err

@@ -5,6 +5,9 @@
 // leader confirmed the archive's state, and none was of this stream. In all other cases the nodes answer. If they cannot,
 // the archive answers and states the age of its data, but only where no client would mistake that for the current state.
 //
+// While a node answers, no read waits for the manifest: if the part that it needs is not cached, it asks the node, and
+// Run loads that part for later reads.
+//
 // Invariants: a page belongs to one incarnation; only nodes report that a stream does not exist. The package does not
 // know how nodes are reached, or the layout of the object store.
 package reads
@@ -17,15 +20,22 @@ import (
 	"time"
 
 	"ursula/core/feed"
+	"ursula/core/objstore"
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/edge/archive"
 )
 
-// Archive reads streams without nodes. *archive.Reader implements it.
+// Archive reads streams without nodes. *archive.Reader implements it. Its methods honour
+// archive.CachedManifest.
 type Archive interface {
 	store.Reader
 	// Confirmed returns when the group's leader last confirmed the archive's view of a stream. ok is false if that is unknown.
 	Confirmed(ctx context.Context, name stream.Name) (at time.Time, ok bool)
+	// ReadIf is like Read, but fails before it fetches any bytes if wanted refuses the stream.
+	ReadIf(ctx context.Context, name stream.Name, request store.ReadRequest, wanted func(*stream.Info) bool) (*store.Page, error)
+	// Load caches the parts of the manifest that reads of a stream need.
+	Load(ctx context.Context, name stream.Name)
 }
 
 // Options configure a Reader. The functions and Nodes are required.
@@ -46,13 +56,28 @@ type Reader struct {
 	deletions deletions
 	changed   *recentChanges
 	open      openStreams
+	loads     *loads
 	direct    atomic.Uint64
 }
 
 var _ store.Reader = (*Reader)(nil)
 
 // New returns a reader that uses only the nodes until Use is called.
-func New(o Options) *Reader { return &Reader{options: o, changed: newRecentChanges()} }
+func New(o Options) *Reader {
+	return &Reader{options: o, changed: newRecentChanges(), loads: newLoads()}
+}
+
+// Run loads the parts of the manifest that reads have missed, until ctx ends.
+func (r *Reader) Run(ctx context.Context) {
+	r.loads.run(ctx, func(ctx context.Context, name stream.Name) { (*r.archive.Load()).Load(ctx, name) })
+}
+
+// loadIfMissed lets Run look up a stream if err says that the manifest was not cached.
+func (r *Reader) loadIfMissed(name stream.Name, err error) {
+	if errors.Is(err, objstore.ErrNotCached) {
+		r.loads.request(name)
+	}
+}
 
 // Use sets the archive.
 func (r *Reader) Use(b Archive) { r.archive.Store(&b) }
@@ -91,9 +116,10 @@ func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error
 var errNeedsNode = errors.New("a node has to answer")
 
 func (r *Reader) head(ctx context.Context, b Archive, at time.Time, name stream.Name) (stream.Info, error) {
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	ctx, cancel := context.WithTimeout(archive.CachedManifest(ctx), archiveTimeout)
 	defer cancel()
 	info, err := b.Head(ctx, name)
+	r.loadIfMissed(name, err)
 	if err == nil && !(info.Closed && r.stillValid(&info, at)) {
 		err = errNeedsNode
 	}
@@ -121,10 +147,14 @@ func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadR
 
 // read returns the archive's page, or nil if it may differ from a node's.
 func (r *Reader) read(ctx context.Context, b Archive, at time.Time, name stream.Name, request store.ReadRequest) *store.Page {
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	ctx, cancel := context.WithTimeout(archive.CachedManifest(ctx), archiveTimeout)
 	defer cancel()
-	page, err := b.Read(ctx, name, request)
+	// Finding the end of a page can take a request. A live stream must not wait for that in vain.
+	page, err := b.ReadIf(ctx, name, request, func(info *stream.Info) bool {
+		return (info.Closed || request.Limited) && r.stillValid(info, at)
+	})
 	if err != nil {
+		r.loadIfMissed(name, err)
 		return nil
 	}
 	settled := page.Info.Closed || request.Limited && !page.AtTail && !request.StartMayMove(&page.Info)
@@ -137,11 +167,11 @@ func (r *Reader) read(ctx context.Context, b Archive, at time.Time, name stream.
 	return page
 }
 
-// archiveTimeout is how long a read waits for the archive before it asks a node.
+// archiveTimeout is how long a read waits for a stream's bytes in the archive before it asks a node.
 const archiveTimeout = time.Second
 
 // trustedArchive returns the archive, and when its view of a stream was confirmed. It returns nil if a deletion may have
-// been missed since, or if the archive is unlikely to have the answer.
+// been missed since, if that time is not cached, or if the archive is unlikely to have the answer.
 func (r *Reader) trustedArchive(ctx context.Context, name stream.Name, limited bool) (b Archive, at time.Time) {
 	known := r.archive.Load()
 	if known == nil || !limited && r.open.has(name) {
@@ -150,9 +180,10 @@ func (r *Reader) trustedArchive(ctx context.Context, name stream.Name, limited b
 	if !r.options.Current() {
 		return nil, at
 	}
-	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
-	defer cancel()
-	at, ok := (*known).Confirmed(ctx, name)
+	at, ok := (*known).Confirmed(archive.CachedManifest(ctx), name)
+	if !ok {
+		r.loads.request(name)
+	}
 	if !ok || at.Before(r.deletions.since()) {
 		return nil, at
 	}

@@ -46,6 +46,17 @@ func (b *bucket) Confirmed(context.Context, stream.Name) (time.Time, bool) {
 	return time.Now().Add(-b.age), true
 }
 
+func (b *bucket) ReadIf(
+	ctx context.Context, name stream.Name, request store.ReadRequest, wanted func(*stream.Info) bool,
+) (*store.Page, error) {
+	if !wanted(&b.info) {
+		return nil, store.ErrUnavailable
+	}
+	return b.Read(ctx, name, request)
+}
+
+func (*bucket) Load(context.Context, stream.Name) {}
+
 // row is a case: what the bucket knows, what the edge has heard, and who has to answer.
 type row struct {
 	closed, limited, live bool

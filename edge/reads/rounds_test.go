@@ -59,6 +59,7 @@ func TestStreamsAreMadeAgainUnderReaders(t *testing.T) {
 		for i := range 3 {
 			readers.Go(func() { r.read(writing, rand.New(rand.NewPCG(1, uint64(i)))) })
 		}
+		readers.Go(func() { r.edge.Run(writing) })
 		readers.Go(func() { r.disturb(writing) })
 		r.write(rand.New(rand.NewPCG(2, 2)))
 		done()

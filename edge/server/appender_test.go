@@ -13,7 +13,7 @@ import (
 
 // closedStream is a reads.Archive whose view is a second old, and has one incarnation of each stream.
 type closedStream struct {
-	store.Reader
+	reads.Archive
 	id uint64
 }
 

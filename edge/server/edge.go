@@ -120,6 +120,7 @@ func (e *Edge) Start(from Sources, fail func(error)) error {
 	})
 	if from.Archive.Roots != nil {
 		e.Go(func(ctx context.Context) { e.openArchive(ctx, from.Archive) })
+		e.Go(e.Reads.Run)
 	}
 	scout, err := newScout(e.options, from.Archive.Roots)
 	if err != nil {

@@ -38,10 +38,14 @@ func NewReader(roots objstore.Conditional, objects objstore.Store, store StoreId
 
 // Root returns a group's root, from the cache if possible. To replace a cached root that turned out to be outdated,
 // pass it as staleRoot; otherwise pass nil. Concurrent callers share one fetch. The caller must not modify the root.
+// Root and Lookup fetch nothing with a context of objstore.CachedOnly.
 func (r *Reader) Root(ctx context.Context, group uint32, staleRoot *Root) (*Root, error) {
 	k := r.of(group)
 	if root := k.root.Load(); root != staleRoot {
 		return root, nil
+	}
+	if objstore.IsCachedOnly(ctx) {
+		return nil, objstore.ErrNotCached
 	}
 	select {
 	case k.loading <- struct{}{}:

@@ -1,0 +1,131 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ursula/integration/wire"
+)
+
+// edgeScenePlan has an edge that reads from S3.
+func edgeScenePlan() Plan {
+	p := scenePlan(3)
+	p.Edges, p.Config.Cold.Store.URL, p.Config.Cold.Interval = 1, StoreURL, 5*time.Second
+	return p
+}
+
+// untilTrusted is longer than a new edge distrusts the manifest, and than it caches the heartbeat.
+const untilTrusted = 25 * time.Second
+
+func (s *scene) succeed(reply wire.Reply, err error) wire.Reply {
+	if err != nil || !reply.OK() {
+		s.must(fmt.Errorf("a request got %v (%v)", reply, err))
+	}
+	return reply
+}
+
+// delayStore delays a server's requests to the object store.
+func (s *scene) delayStore(of *Server, by time.Duration) (remove func()) {
+	return s.AddStoreFault(func(r StoreRequest) (f StoreFault) {
+		if r.Server == of {
+			f.Delay = by
+		}
+		return f
+	})
+}
+
+// readFirst reads a stream in some way, until it has the first data.
+func (s *scene) readFirst(ctx context.Context, c *wire.Client, how, name string) {
+	switch how {
+	case "GET":
+		s.succeed(c.Read(ctx, name, "-1"))
+	case "limited":
+		s.succeed(c.Do(ctx, http.MethodGet, name+"?offset=-1&max_bytes=3", nil))
+	case "HEAD":
+		s.succeed(c.Head(ctx, name))
+	case "long-poll":
+		s.succeed(c.Poll(ctx, name, "-1"))
+	case "SSE":
+		tail, err := c.Follow(ctx, name, "-1")
+		s.must(err)
+		defer tail.Close()
+		_, err = tail.Next()
+		s.must(err)
+	case "follow":
+		reports, err := c.FollowList(ctx, []wire.Wanted{{Stream: name, Offset: "-1"}})
+		s.must(err)
+		defer reports.Close()
+		for report := (wire.Report{}); report.Event != "data"; {
+			report, err = reports.Next()
+			s.must(err)
+		}
+	}
+}
+
+// Each read finds the edge's heartbeat expired, and a checkpoint that the edge has not seen.
+func TestTheFirstTokenAtAnEdgeWaitsForNoStore(t *testing.T) {
+	play(t, edgeScenePlan(), func(s *scene) {
+		const slow = 400 * time.Millisecond
+		ctx, edge := context.Background(), s.Edges()[0]
+		node, reader := s.client(s.Nodes()[0]), s.client(edge)
+		time.Sleep(untilTrusted)
+		for _, delay := range []time.Duration{slow, time.Hour} {
+			remove := s.delayStore(edge, delay)
+			for _, how := range []string{"GET", "limited", "HEAD", "long-poll", "SSE", "follow"} {
+				name := fmt.Sprintf("%s-%v", how, delay)
+				s.succeed(node.Create(ctx, name, []byte("token")))
+				began := time.Now()
+				s.readFirst(ctx, reader, how, name)
+				if took := time.Since(began); took >= slow/4 {
+					s.must(fmt.Errorf("%s took %v, and a request to the store %v", how, took, delay))
+				}
+				time.Sleep(12 * time.Second)
+			}
+			remove()
+		}
+	})
+}
+
+func TestAnEdgeLoadsTheManifestOnlyForItsReaders(t *testing.T) {
+	play(t, edgeScenePlan(), func(s *scene) {
+		ctx, edge := context.Background(), s.Edges()[0]
+		node, reader := s.client(s.Nodes()[0]), s.client(edge)
+		s.succeed(node.Create(ctx, "done", []byte("answer"), wire.Closing()))
+		var requests atomic.Int64
+		defer s.AddStoreFault(func(r StoreRequest) StoreFault {
+			if r.Server == edge && (strings.HasPrefix(r.Key, "g0") || r.Key == "heartbeat.json") {
+				requests.Add(1)
+			}
+			return StoreFault{}
+		})()
+		expectRequests := func(when string, most int64) {
+			if n := requests.Swap(0); n > most {
+				s.must(fmt.Errorf("%s: %d requests, want at most %d", when, n, most))
+			}
+		}
+		time.Sleep(untilTrusted)
+		expectRequests("before the first read", 0)
+
+		for range 100 {
+			s.succeed(reader.Read(ctx, "done", "-1"))
+			time.Sleep(300 * time.Millisecond)
+		}
+		// Four heartbeats at most have been due. The first read also needed a root, a table and an object.
+		expectRequests("in 30 s of reads", 4+3)
+		_, metrics, err := s.admin(edge, "/metrics")
+		s.must(err)
+		_, value, _ := strings.Cut(string(metrics), "\nursula_edge_direct_reads_total ")
+		var direct int
+		if _, err := fmt.Sscan(value, &direct); err != nil || direct < 100-4 {
+			s.must(fmt.Errorf("%d of 100 reads needed no node (%v)", direct, err))
+		}
+
+		time.Sleep(time.Minute)
+		expectRequests("after the last read", 0)
+	})
+}
