@@ -93,6 +93,15 @@ func (c *CatchUp) Confirmed(origin any) (*stream.Info, Source) {
 	return &c.shared.info, c.shared.Source
 }
 
+// Origin is for a Reader that chooses among others. It returns the origin of the source that has
+// served the pages before an offset and also has the next one, or nil. c may be nil.
+func (c *CatchUp) Origin(from stream.Offset) any {
+	if c == nil || c.shared == nil || c.shared.info.Resolve(from).Position >= c.shared.horizon {
+		return nil
+	}
+	return c.shared.origin
+}
+
 // sharedSource is a Source that stays open until its CatchUp and all of its pages have closed it.
 type sharedSource struct {
 	Source

@@ -25,6 +25,12 @@ func forManifest(ctx context.Context) context.Context {
 	return ctx
 }
 
+// IsOrigin reports whether a result of store.CatchUp.Origin stands for a Reader.
+func IsOrigin(of any) bool {
+	_, ok := of.(origin)
+	return ok
+}
+
 // Load brings into the cache the parts of the manifest that reads of a stream need, including those
 // of its fold and its ancestors. It fetches none of their bytes. Errors are left to those reads.
 func (r *Reader) Load(ctx context.Context, name stream.Name) {

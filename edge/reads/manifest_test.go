@@ -131,6 +131,35 @@ func TestNoPageIsFetchedInVain(t *testing.T) {
 	})
 }
 
+// Each catch-up takes long enough for the manifest to be loaded, and for its heartbeat to expire.
+func TestACatchUpStaysWithItsSource(t *testing.T) {
+	const pages, pageBytes = 10, 1000
+	streams := []stream.Command{{Name: "v1/a", Data: make([]byte, pages*pageBytes), Close: true}}
+	onDistantEdge(t, streams, func(t *testing.T, e *distantEdge) {
+		for _, wantDirect := range []uint64{0, pages} {
+			var catchUp store.CatchUp
+			request, before := store.ReadRequest{Max: pageBytes, Live: true}, e.Direct()
+			for range pages {
+				page, err := catchUp.Read(t.Context(), e, "v1/a", request)
+				if err != nil {
+					t.Fatal(err)
+				}
+				request.From = page.Info.At(page.Next)
+				page.Release()
+				time.Sleep(3 * time.Second)
+			}
+			catchUp.Close()
+			if direct := e.Direct() - before; direct != wantDirect {
+				t.Errorf("%d pages needed no node, want %d", direct, wantDirect)
+			}
+			if _, err := e.Head(t.Context(), "v1/a"); err != nil { // renews the heartbeat
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
+		}
+	})
+}
+
 func TestAReadWithoutNodesWaitsForTheManifest(t *testing.T) {
 	onDistantEdge(t, []stream.Command{{Name: "v1/a", Data: []byte("answer"), Close: true}}, func(t *testing.T, e *distantEdge) {
 		e.reachable = false

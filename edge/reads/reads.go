@@ -5,8 +5,8 @@
 // leader confirmed the archive's state, and none was of this stream. In all other cases the nodes answer. If they cannot,
 // the archive answers and states the age of its data, but only where no client would mistake that for the current state.
 //
-// While a node answers, no read waits for the manifest: if the part that it needs is not cached, it asks the node, and
-// Run loads that part for later reads.
+// While a node answers, no read begins by waiting for the manifest: if the part that it needs is not cached, it asks
+// the node, and Run loads that part for later reads.
 //
 // Invariants: a page belongs to one incarnation; only nodes report that a stream does not exist. The package does not
 // know how nodes are reached, or the layout of the object store.
@@ -105,8 +105,9 @@ func (r *Reader) Direct() uint64 { return r.direct.Load() }
 
 // Head implements store.Reader.
 func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error) {
-	if b, at := r.trustedArchive(ctx, name, false); b != nil {
-		if info, err := r.head(ctx, b, at, name); err == nil {
+	cached := archive.CachedManifest(ctx)
+	if b, at := r.trustedArchive(cached, name, false); b != nil {
+		if info, err := r.head(cached, b, at, name); err == nil {
 			return info, nil
 		}
 	}
@@ -116,7 +117,7 @@ func (r *Reader) Head(ctx context.Context, name stream.Name) (stream.Info, error
 var errNeedsNode = errors.New("a node has to answer")
 
 func (r *Reader) head(ctx context.Context, b Archive, at time.Time, name stream.Name) (stream.Info, error) {
-	ctx, cancel := context.WithTimeout(archive.CachedManifest(ctx), archiveTimeout)
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	info, err := b.Head(ctx, name)
 	r.loadIfMissed(name, err)
@@ -131,10 +132,8 @@ func (r *Reader) head(ctx context.Context, b Archive, at time.Time, name stream.
 
 // Read implements store.Reader.
 func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadRequest) (*store.Page, error) {
-	if b, at := r.trustedArchive(ctx, name, request.Limited); b != nil {
-		if page := r.read(ctx, b, at, name, request); page != nil {
-			return page, nil
-		}
+	if page := r.read(ctx, name, request); page != nil {
+		return page, nil
 	}
 	page, err := withFallback(ctx, r, func(ctx context.Context, from store.Reader) (*store.Page, error) {
 		return from.Read(ctx, name, request)
@@ -146,8 +145,18 @@ func (r *Reader) Read(ctx context.Context, name stream.Name, request store.ReadR
 }
 
 // read returns the archive's page, or nil if it may differ from a node's.
-func (r *Reader) read(ctx context.Context, b Archive, at time.Time, name stream.Name, request store.ReadRequest) *store.Page {
-	ctx, cancel := context.WithTimeout(archive.CachedManifest(ctx), archiveTimeout)
+func (r *Reader) read(ctx context.Context, name stream.Name, request store.ReadRequest) *store.Page {
+	// A catch-up stays with its source, because a change would drop what that has read ahead.
+	if origin := request.CatchUp.Origin(request.From); origin == nil {
+		ctx = archive.CachedManifest(ctx)
+	} else if !archive.IsOrigin(origin) {
+		return nil
+	}
+	b, at := r.trustedArchive(ctx, name, request.Limited)
+	if b == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
 	defer cancel()
 	// Finding the end of a page can take a request. A live stream must not wait for that in vain.
 	page, err := b.ReadIf(ctx, name, request, func(info *stream.Info) bool {
@@ -167,11 +176,11 @@ func (r *Reader) read(ctx context.Context, b Archive, at time.Time, name stream.
 	return page
 }
 
-// archiveTimeout is how long a read waits for a stream's bytes in the archive before it asks a node.
+// archiveTimeout is how long a read waits for the archive before it asks a node.
 const archiveTimeout = time.Second
 
 // trustedArchive returns the archive, and when its view of a stream was confirmed. It returns nil if a deletion may have
-// been missed since, if that time is not cached, or if the archive is unlikely to have the answer.
+// been missed since, if that time is unknown, or if the archive is unlikely to have the answer.
 func (r *Reader) trustedArchive(ctx context.Context, name stream.Name, limited bool) (b Archive, at time.Time) {
 	known := r.archive.Load()
 	if known == nil || !limited && r.open.has(name) {
@@ -180,7 +189,9 @@ func (r *Reader) trustedArchive(ctx context.Context, name stream.Name, limited b
 	if !r.options.Current() {
 		return nil, at
 	}
-	at, ok := (*known).Confirmed(archive.CachedManifest(ctx), name)
+	ctx, cancel := context.WithTimeout(ctx, archiveTimeout)
+	defer cancel()
+	at, ok := (*known).Confirmed(ctx, name)
 	if !ok {
 		r.loads.request(name)
 	}
