@@ -106,6 +106,33 @@ func TestRoundTripsOfAnSSECatchUp(t *testing.T) {
 	})
 }
 
+// The feed of these nodes is not connected. On a server, it takes one more round trip to register the streams.
+func TestRoundTripsOfAnInbox(t *testing.T) {
+	t.Run("with replicas", func(t *testing.T) { countInbox(t, withRoundTrips, 3) })
+	t.Run("without some", func(t *testing.T) { countInbox(t, func(c *trio) { withRoundTrips(c); scattered(c) }, 10) })
+}
+
+func countInbox(t *testing.T, cluster func(*trio), most int) {
+	onTrio(t, cluster, func(t *testing.T, c *trio) {
+		var list []string
+		for i := range 200 {
+			made := creation(numbered(i), jsonType)
+			made.Data = []byte("1\n")
+			mustCreate(t, c.peers[0].Node, made)
+			list = append(list, `{"stream_id":"`+made.Name.Path()+`"}`)
+		}
+		settled()
+		for _, p := range c.peers {
+			body := `{"streams":[` + strings.Join(list, ",") + `]}`
+			events, trips := catchUp(t, p.Node, 200, http.MethodPost, httpapi.Root+"__ds/streams?live=sse", body)
+			t.Logf("node %s: %d round trips", p.id, trips)
+			if got := strings.Count(events, `"messages":[1]`); got != 200 || trips > most {
+				t.Errorf("node %s: %d messages after %d round trips", p.id, got, trips)
+			}
+		}
+	})
+}
+
 // pager reads a stream in pages of 1000 bytes.
 type pager struct {
 	store.CatchUp

@@ -129,8 +129,8 @@ func (cs *channels) deliver(ctx context.Context) {
 	}
 }
 
-// message is the JSON data of the SSE event "awareness".
-type message struct {
+// channelMessage is the JSON data of the SSE event "awareness".
+type channelMessage struct {
 	Stream  string `json:"stream_id"`
 	Channel string `json:"awareness"`
 	Next    string `json:"next_offset"`
@@ -140,7 +140,7 @@ type message struct {
 
 func (cs *channels) send(ln *listener, m awareness.Message) {
 	ln.From = m.Position
-	cs.list.conn.event("awareness", message{ln.Key.Stream.Path(), ln.Key.Channel, stream.Offset{Position: m.Position}.String(), m.Data, m.Age.Milliseconds()})
+	cs.list.conn.event("awareness", channelMessage{ln.Key.Stream.Path(), ln.Key.Channel, stream.Offset{Position: m.Position}.String(), m.Data, m.Age.Milliseconds()})
 }
 
 // mayRead is List.mayRead for a channel.

@@ -42,6 +42,9 @@ type cursor struct {
 	delayed  bool // the client was sent a "delayed" event
 	lagging  bool // the last SSE event did not bring the client up to date
 	flagged  bool // this cursor is in inbox.flagged; guarded by inbox.mu
+
+	interrupted bool           // the catch-up ends with the current read
+	pages       *store.CatchUp // nil unless the stream waits for the next turn of a catch-up
 }
 
 // request returns the store request that reads up to turnBytes bytes from the position in s.

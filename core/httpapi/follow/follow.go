@@ -28,6 +28,7 @@ import (
 	"ursula/core/awareness"
 	"ursula/core/base/buffer"
 	"ursula/core/base/fair"
+	"ursula/core/base/quota"
 	"ursula/core/feed"
 	"ursula/core/store"
 	"ursula/core/stream"
@@ -52,7 +53,7 @@ type Problem struct {
 	Temporary bool   `json:"-"` // the same read may succeed soon
 }
 
-// Options configure a Server. All but Queued are required.
+// Options configure a Server. All but Queued and EarlyBytes are required.
 type Options struct {
 	Feed      Feed
 	Reader    store.Reader // reads pages; its state may be outdated
@@ -63,6 +64,8 @@ type Options struct {
 
 	Heartbeat time.Duration // longest silence on a connection
 	Queued    int64         // bytes of changes that wait to be sent to all requests; default 64 MiB
+	// EarlyBytes limits the pages of all requests that are read beyond each one's own limit, when it begins (see maxEarlyReads).
+	EarlyBytes int64
 }
 
 // Client connects one request to the HTTP layer; each request has its own. It holds the callbacks through which the
@@ -119,6 +122,9 @@ const (
 	// against this limit.
 	maxTurns = 64
 	turnTime = 10 * time.Millisecond
+
+	// maxAllEarlyReads bounds the CPU use of early reads, which take no turns.
+	maxAllEarlyReads = 2 * maxEarlyReads
 )
 
 // Size is the number of streams that a request follows, and the total length of their names. A request that follows a
@@ -136,12 +142,16 @@ type Server struct {
 	options Options
 	queued  *fair.Budget // bytes
 	turns   *fair.Budget
+	early   *quota.Counter // early reads
 	buffers buffer.Pool
 }
 
 // New returns a Server with the given options.
 func New(o Options) *Server {
-	return &Server{options: o, queued: fair.New(cmp.Or(o.Queued, maxAllQueued)), turns: fair.New(maxTurns)}
+	return &Server{
+		options: o, queued: fair.New(cmp.Or(o.Queued, maxAllQueued)), turns: fair.New(maxTurns),
+		early: quota.NewCounter(min(max(o.EarlyBytes/turnBytes, 1), maxAllEarlyReads)),
+	}
 }
 
 // inTurn runs the read callback under the server's limit of maxTurns concurrent reads. At that limit it waits for its

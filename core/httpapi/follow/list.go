@@ -112,7 +112,7 @@ func (l *List) RefusedBytes() (bytes int64) {
 func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
-	defer l.reads.abandon()
+	defer func() { l.reads.abandon(l.cursors) }()
 	defer l.channels.close()
 	defer l.conn.close()
 	for i := 0; i < len(l.refused) && ctx.Err() == nil; i++ {
@@ -135,6 +135,8 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	l.changes.Await(ctx)
 	l.inbox.clear() // discard the changes so far; the reads that readAll schedules will see their data
 	l.readAll()
+	l.startReads(ctx)
+	l.startEarlyReads(ctx)
 	for ctx.Err() == nil && l.open.Streams > 0 {
 		l.step(ctx)
 	}
@@ -170,9 +172,8 @@ func (l *List) checkAll(ctx context.Context) {
 	}
 }
 
-// step is one iteration of the loop in Run. It starts queued reads, up to maxReads. Then it waits for one event: new
-// changes, a finished read, activity on an awareness channel, a Recheck, or a timer.
-func (l *List) step(ctx context.Context) {
+// startReads starts queued reads, up to maxReads.
+func (l *List) startReads(ctx context.Context) {
 	for c := l.reads.next(); c != nil && ctx.Err() == nil; c = l.reads.next() {
 		if c.phase != queued { // the stream was dropped while it was queued
 			continue
@@ -183,11 +184,28 @@ func (l *List) step(ctx context.Context) {
 			l.reads.start(ctx, c)
 		}
 	}
+}
+
+// startEarlyReads starts the first reads that startReads has left, as far as there is room for them.
+func (l *List) startEarlyReads(ctx context.Context) {
+	for n := 0; n < maxEarlyReads && len(l.reads.backlog) > 0 && ctx.Err() == nil; n++ {
+		c := l.reads.backlog[0]
+		if l.conn.MayRead(c.Name) != nil || !l.reads.startEarly(ctx, c) { // startReads deals with a refusal
+			return
+		}
+		c.phase, l.reads.backlog = reading, l.reads.backlog[1:]
+	}
+}
+
+// step is one iteration of the loop in Run. It starts queued reads. Then it waits for one event: new changes, a finished
+// read, activity on an awareness channel, a Recheck, or a timer.
+func (l *List) step(ctx context.Context) {
+	l.startReads(ctx)
 	l.channels.start(ctx)
 	if l.untried == 0 {
 		l.conn.beginLifetime()
 	}
-	if len(l.reads.results) == 0 {
+	if len(l.reads.results)+len(l.reads.early) == 0 {
 		l.conn.flush()
 	}
 	if l.open.Streams == 0 {
@@ -197,10 +215,9 @@ func (l *List) step(ctx context.Context) {
 	case <-l.inbox.signal:
 		l.takeChanges(ctx)
 	case r := <-l.reads.results:
-		if ctx.Err() == nil && r.cursor.phase != done {
-			l.takeResult(&r)
-		}
-		l.reads.finish(&r)
+		l.finishRead(ctx, &r)
+	case r := <-l.reads.early:
+		l.finishRead(ctx, &r)
 	case <-l.channels.signal():
 		l.channels.deliver(ctx)
 	case o := <-l.channels.opened:
@@ -246,12 +263,16 @@ func (l *List) takeChanges(ctx context.Context) {
 		switch c, e := changes[i].cursor, &changes[i].Change; {
 		case ctx.Err() != nil || c.covers(e):
 		case !c.isContiguous(e):
+			if e.Gone || c.id != 0 && e.ID != c.present {
+				l.reads.endCatchUp(c)
+			}
 			l.reread(c, &l.reads.changed)
 		case l.mayRead(c):
 			l.deliver(c, c.takeChange(e), false)
 		}
 	}
 	for _, c := range flagged {
+		l.reads.endCatchUp(c) // the dropped change may have been a deletion
 		l.reread(c, &l.reads.changed)
 	}
 	if gap {
@@ -261,6 +282,7 @@ func (l *List) takeChanges(ctx context.Context) {
 
 func (l *List) readAll() {
 	for _, c := range l.cursors {
+		l.reads.endCatchUp(c)
 		l.reread(c, &l.reads.backlog)
 	}
 }
@@ -278,8 +300,20 @@ func (l *List) reread(c *cursor, queue *[]*cursor) {
 	}
 }
 
+func (l *List) finishRead(ctx context.Context, r *result) {
+	if ctx.Err() == nil && r.cursor.phase != done {
+		l.takeResult(r)
+	}
+	l.reads.finish(r)
+}
+
 func (l *List) takeResult(r *result) {
 	c := r.cursor
+	if r.err == errLargePage {
+		c.phase = idle
+		l.reread(c, &l.reads.backlog)
+		return
+	}
 	if r.err != nil {
 		l.fail(c, r.err, r.resume)
 		return
@@ -362,6 +396,7 @@ func (l *List) markTried(c *cursor) {
 
 func (l *List) drop(c *cursor) {
 	c.phase = done
+	l.reads.endCatchUp(c)
 	l.open = Size{l.open.Streams - 1, l.open.NameBytes - len(c.Name)}
 	l.changes.Remove(feed.Stream(c.Name))
 	l.client.Shrink(l.open)

@@ -6,6 +6,7 @@ import (
 
 	"ursula/core/store"
 	"ursula/core/stream"
+	"ursula/core/stream/message"
 )
 
 const (
@@ -15,6 +16,13 @@ const (
 
 	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
 	maxReads = 16
+
+	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once for a group's leader and for
+	// the object store. They count against Options.EarlyBytes instead of maxReads and maxTurns.
+	maxEarlyReads = 256
+
+	// maxCatchUps is the most streams of one request that keep a store.CatchUp, and so what it has read ahead, between their turns.
+	maxCatchUps = 16
 )
 
 // reads schedules the reads of a List. It alternates between two queues: streams that were up to date and have just
@@ -24,10 +32,13 @@ type reads struct {
 	server  *Server
 	client  *Client
 	results chan result
+	early   chan result // results of early reads, which a new change must not queue behind; nil while none runs
 
 	changed, backlog []*cursor
 	backlogFirst     bool
-	running          int
+	running          int // without early reads
+	runningEarly     int
+	catchUps         int
 }
 
 type result struct {
@@ -35,6 +46,8 @@ type result struct {
 	page    *store.Page // already released: only its metadata is valid, and its bytes are in data
 	data    []byte
 	release func()
+	pages   *store.CatchUp // may be nil
+	early   bool
 
 	err    error
 	resume *stream.Offset // where the client could continue after err; may be nil
@@ -66,9 +79,13 @@ func (rs *reads) next() *cursor {
 // start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
 func (rs *reads) start(ctx context.Context, c *cursor) {
 	rs.running++
-	start, id := c.Start, c.id
+	if c.pages == nil && rs.catchUps < maxCatchUps {
+		c.pages = new(store.CatchUp)
+		rs.catchUps++
+	}
+	start, id, r := c.Start, c.id, result{cursor: c, pages: c.pages}
+	c.pages, c.interrupted = nil, false
 	go func() {
-		r := result{cursor: c}
 		r.err = rs.server.inTurn(ctx, rs.client, func() error { return rs.read(ctx, &start, id, &r) })
 		if r.err != nil {
 			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
@@ -77,19 +94,73 @@ func (rs *reads) start(ctx context.Context, c *cursor) {
 	}()
 }
 
+// errLargePage says that an early read has not loaded its page, which needs more memory than turnBytes.
+var errLargePage = errors.New("the page is too large for an early read")
+
+// startEarly begins the first read of a stream, unless the server has no room for another early read. The caller receives its
+// result from rs.early, and passes that to rs.finish.
+func (rs *reads) startEarly(ctx context.Context, c *cursor) bool {
+	if !rs.server.early.Take(1, 0) {
+		return false
+	}
+	if rs.early == nil {
+		rs.early = make(chan result, maxReads)
+	}
+	rs.runningEarly++
+	start, results := c.Start, rs.early
+	go func() {
+		r := result{cursor: c, early: true}
+		if r.err = rs.read(ctx, &start, 0, &r); r.err != nil {
+			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
+		}
+		results <- r
+	}()
+	return true
+}
+
+// finish releases a result. The stream keeps its catch-up if the next page is going to be read.
 func (rs *reads) finish(r *result) {
-	rs.running--
 	if r.release != nil {
 		r.release()
 	}
+	if r.early {
+		rs.server.early.Release(1)
+		if rs.runningEarly--; rs.runningEarly == 0 {
+			rs.early = nil
+		}
+		return
+	}
+	rs.running--
+	c := r.cursor
+	if c.pages = r.pages; r.err != nil || r.page.AtTail || c.interrupted || c.phase == done {
+		rs.endCatchUp(c)
+	}
 }
 
-// abandon waits for all reads in progress, and discards their results. Call it only after the context of those reads
-// has been canceled.
-func (rs *reads) abandon() {
+// endCatchUp releases what a stream has kept between its turns, so that its next read asks the leader. If the stream is being
+// read, finish does that.
+func (rs *reads) endCatchUp(c *cursor) {
+	c.interrupted = true
+	if c.pages != nil {
+		c.pages.Close()
+		c.pages = nil
+		rs.catchUps--
+	}
+}
+
+// abandon waits for all reads in progress, discards their results, and ends the catch-ups of the given streams. Call it only
+// after the context of those reads has been canceled.
+func (rs *reads) abandon(cursors []*cursor) {
 	for rs.running > 0 {
 		r := <-rs.results
 		rs.finish(&r)
+	}
+	for rs.runningEarly > 0 {
+		r := <-rs.early
+		rs.finish(&r)
+	}
+	for _, c := range cursors {
+		rs.endCatchUp(c)
 	}
 }
 
@@ -97,12 +168,20 @@ func (rs *reads) abandon() {
 // first read. If the stream now has another incarnation, it was deleted and created again, and read returns
 // stream.ErrNotFound.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
-	if r.page, err = rs.server.options.Reader.Read(ctx, s.Name, s.request()); err != nil {
+	if reader := rs.server.options.Reader; r.pages != nil {
+		r.page, err = r.pages.Read(ctx, reader, s.Name, s.request())
+	} else {
+		r.page, err = reader.Read(ctx, s.Name, s.request())
+	}
+	if err != nil {
 		return err
 	}
 	defer r.page.Release()
 	if id != 0 && r.page.Info.ID != id {
 		return stream.ErrNotFound
+	}
+	if size := r.page.Len(); r.early && (size > turnBytes || r.page.Offsets && size*(1+message.MaxGrowth) > turnBytes) {
+		return errLargePage
 	}
 	r.data, r.release, err = rs.client.Load(ctx, r.page)
 	return err
