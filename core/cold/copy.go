@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
+	"ursula/core/base/iolock"
 	"ursula/core/base/pacer"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
@@ -73,29 +75,65 @@ func IsLost(err error) bool {
 	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
 
-// copier reads the ranges that a compaction moves. It holds all their bytes in memory, plus a buffer for one request to
-// the object store.
+// parallelObjects is how many objects a compaction reads at a time. It mostly waits for small responses, one for each run of pieces.
+const parallelObjects = 8
+
+// copier reads the ranges that a compaction moves. It holds all their bytes in memory, plus buffers for requests to the object
+// store, which together are no larger than the largest request.
 type copier struct {
 	source
 	sizes  map[uint64]int64 // stored size of each source object
-	buf    []byte           // buffer for one request
 	blocks *coldobject.Reader
+
+	// A goroutine holds turn except while it waits for the store or for memory. So the copy uses one processor, as its pace assumes.
+	turn     iolock.Mutex
+	buffered int        // bytes of the buffers in use
+	freed    *sync.Cond // of turn
+}
+
+// waitingStore unlocks a mutex during each read.
+type waitingStore struct {
+	objstore.Store
+	turn sync.Locker
+}
+
+// Get implements objstore.Store.
+func (s waitingStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	s.turn.Unlock()
+	defer s.turn.Lock()
+	return s.Store.Get(ctx, key, dst, offset)
 }
 
 // read reads the stream bytes that a compaction plan copies, and returns them as the ranges of the new object. It leaves out
-// the end of the plan if the bytes and their record ends exceed limit.
+// the end of the plan if the bytes and their record ends exceed limit. It is called once.
 func (c *copier) read(ctx context.Context, plan []compaction.Copy, limit int) ([]coldobject.Range, error) {
-	c.blocks = coldobject.NewReader()
+	c.blocks, c.freed, c.store = coldobject.NewReader(), sync.NewCond(&c.turn), waitingStore{c.store, &c.turn}
 	ranges, pieces := layOut(pacer.From(ctx), plan)
 	slices.SortFunc(pieces, func(a, b piece) int {
 		return cmp.Or(cmp.Compare(a.object, b.object), cmp.Compare(a.offset, b.offset))
 	})
-	for n := 0; len(pieces) > 0; pieces = pieces[n:] {
-		for n = 1; n < len(pieces) && pieces[n].object == pieces[0].object; n++ {
-		}
-		if err := c.readObject(ctx, pieces[0].object, ranges, pieces[:n]); err != nil {
-			return nil, &unreadable{pieces[0].object, err}
-		}
+	var failure *unreadable // of the first object that failed, in the order of the plan
+	var workers sync.WaitGroup
+	for range parallelObjects {
+		workers.Go(func() {
+			c.turn.Lock()
+			defer c.turn.Unlock()
+			for len(pieces) > 0 && failure == nil {
+				object, n := pieces[0].object, 1
+				for n < len(pieces) && pieces[n].object == object {
+					n++
+				}
+				own := pieces[:n]
+				pieces = pieces[n:]
+				if err := c.readObject(ctx, object, ranges, own); err != nil && (failure == nil || object < failure.object) {
+					failure = &unreadable{object, err}
+				}
+			}
+		})
+	}
+	workers.Wait()
+	if failure != nil {
+		return nil, failure
 	}
 	return coldobject.Fitting(ranges, limit), nil
 }
@@ -171,19 +209,31 @@ func (c *copier) readAround(ctx context.Context, object uint64, pieces []piece) 
 func (c *copier) readPieces(ctx context.Context, object uint64, pieces []piece) error {
 	for at, end := pieces[0].offset, pieces[len(pieces)-1].end(); at < end; {
 		length := min(end-at, coldobject.MaxRead)
-		space := coldobject.Space(at, length)
-		c.buf = slices.Grow(c.buf[:0], space)[:space]
-		parts, err := c.blocks.Read(ctx, c.of(object), c.id(object), at, length, c.buf)
+		err := c.withBuffer(coldobject.Space(at, length), func(buf []byte) error {
+			parts, err := c.blocks.Read(ctx, c.of(object), c.id(object), at, length, buf)
+			for _, part := range parts {
+				pacer.From(ctx).Yield()
+				pieces = scatter(part, at, pieces)
+				at += uint64(len(part))
+			}
+			return err
+		})
 		if err != nil {
 			return err
 		}
-		for _, part := range parts {
-			pacer.From(ctx).Yield()
-			pieces = scatter(part, at, pieces)
-			at += uint64(len(part))
-		}
 	}
 	return nil
+}
+
+// withBuffer calls use with a buffer, once the other requests leave room for it.
+func (c *copier) withBuffer(size int, use func([]byte) error) error {
+	for c.buffered > 0 && c.buffered+size > coldobject.MaxRead {
+		c.freed.Wait()
+	}
+	c.buffered += size
+	defer c.freed.Broadcast()
+	defer func() { c.buffered -= size }()
+	return use(make([]byte, size))
 }
 
 // scatter copies part, which holds an object's bytes from the logical offset at, into the buffer of each piece that

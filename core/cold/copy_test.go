@@ -1,11 +1,14 @@
 package cold
 
 import (
+	"bytes"
 	"testing"
+	"testing/synctest"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/compaction"
 	"ursula/core/objstore/dirstore"
+	"ursula/core/objstore/objstoretest"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )
@@ -52,4 +55,37 @@ func TestACopyOfTinyRecordsStaysWithinItsLimit(t *testing.T) {
 			t.Errorf("limit %d: %d bytes are copied, want %d", limit, got, want)
 		}
 	}
+}
+
+func TestACopyReadsSeveralObjectsAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const objects, size = 3 * parallelObjects, 1000
+		dir, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "cold"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		store := &objstoretest.Distant{Conditional: dir}
+		from := copier{source: source{store, 1}, sizes: make(map[uint64]int64)}
+		plan, want := []compaction.Copy{{Name: "v1/a"}}, []byte{}
+		for i := range uint64(objects) {
+			data := bytes.Repeat([]byte{byte(i)}, size)
+			r := coldobject.Range{Name: "v1/a", From: i * size, To: (i + 1) * size, Parts: [][]byte{data}}
+			old, err := coldobject.Build(nil, from.id(i+1), []coldobject.Range{r})
+			if err == nil {
+				err = store.Put(t.Context(), old.ID.Key(), old.Parts...)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			from.sizes[i+1], want = old.Size, append(want, data...)
+			plan[0].Extents = append(plan[0].Extents, stream.Extent{Object: i + 1, To: r.To})
+		}
+		ranges, err := from.read(t.Context(), plan, maxCopied)
+		if err != nil || len(ranges) != 1 || !bytes.Equal(ranges[0].Parts[0], want) {
+			t.Fatalf("%d ranges, or other bytes, %v", len(ranges), err)
+		}
+		if all := store.Take(nil); len(all) != 2*objects || all.Waves() != 6 { // an index and the bytes of each
+			t.Errorf("%d requests in %d waves, want %d in 6", len(all), all.Waves(), 2*objects)
+		}
+	})
 }
