@@ -19,29 +19,21 @@ type reading struct {
 	called bool
 }
 
-func (r *reading) Ahead(context.Context, string, int64, int64) { r.called = true }
-
-func (r *reading) Peek(context.Context, string, int, func([]byte)) { r.called = true }
+func (r *reading) ReadAhead(bool) objstore.ReadAhead {
+	r.called = true
+	return nil
+}
 
 // TestOnlyTheOwnerReadsAhead also wants nobody to wait for that.
 func TestOnlyTheOwnerReadsAhead(t *testing.T) {
 	var of reading
 	b := newClaimedStore(&of)
-	b.Ahead(t.Context(), "a.x", 0, 1)
+	b.ReadAhead(false)
 	if of.called {
 		t.Error("a store that may be others' is read ahead")
 	}
-	b.Peek(t.Context(), "a.x", 1, nil)
-	if of.called {
-		t.Error("a store that may be others' is peeked at")
-	}
 	b.resolve(true)
-	b.Peek(t.Context(), "a.x", 1, nil)
-	if !of.called {
-		t.Error("nothing is peeked at")
-	}
-	of.called = false
-	b.Ahead(t.Context(), "a.x", 0, 1)
+	b.ReadAhead(false)
 	if !of.called {
 		t.Error("nothing is read ahead")
 	}

@@ -43,19 +43,20 @@ type hinted struct {
 	hints *[]string
 }
 
-func (h hinted) note(hint string)                                { *h.hints = append(*h.hints, hint) }
-func (h hinted) Forget(string)                                   { h.note("forget") }
-func (h hinted) Ahead(context.Context, string, int64, int64)     { h.note("ahead") }
-func (h hinted) Peek(context.Context, string, int, func([]byte)) { h.note("peek") }
+func (h hinted) note(hint string) { *h.hints = append(*h.hints, hint) }
+func (h hinted) Forget(string)    { h.note("forget") }
+func (h hinted) ReadAhead(bool) objstore.ReadAhead {
+	h.note("ahead")
+	return nil
+}
 
 // An edge reads its archive through a fallback. Without Forget, a damaged copy would fail every read until it is evicted.
 func TestHintsReachTheCacheBehindAFallback(t *testing.T) {
 	var hints []string
 	store := &fallback{Store: hinted{hints: &hints}}
 	objstore.Forget(store, "a")
-	objstore.Ahead(t.Context(), store, "a", 0, 1)
-	objstore.Peek(t.Context(), store, "a", 1, nil)
-	if got := fmt.Sprint(hints); got != "[forget ahead peek]" {
+	objstore.NewReadAhead(store, false)
+	if got := fmt.Sprint(hints); got != "[forget ahead]" {
 		t.Errorf("the cache got %s", got)
 	}
 }

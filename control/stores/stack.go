@@ -175,14 +175,9 @@ func (t top) Close() { t.stack.close() }
 // Forget implements objstore.Copies.
 func (t top) Forget(key string) { objstore.Forget(t.cached, key) }
 
-// Ahead implements objstore.Copies.
-func (t top) Ahead(ctx context.Context, key string, offset, length int64) {
-	objstore.Ahead(ctx, t.cached, key, offset, length)
-}
-
-// Peek implements objstore.Copies.
-func (t top) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
-	objstore.Peek(ctx, t.cached, key, length, use)
+// ReadAhead implements objstore.Copies.
+func (t top) ReadAhead(paged bool) objstore.ReadAhead {
+	return objstore.NewReadAhead(t.cached, paged)
 }
 
 // withManifest is the top of a stack whose store has a manifest. It is an objstore.Conditional.

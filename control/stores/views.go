@@ -181,18 +181,12 @@ func (c *claimedStore) List(ctx context.Context, prefix string) iter.Seq2[objsto
 // Forget implements objstore.Copies.
 func (c *claimedStore) Forget(key string) { objstore.Forget(c.inner, key) }
 
-// Ahead implements objstore.Copies. It does not wait for resolve.
-func (c *claimedStore) Ahead(ctx context.Context, key string, offset, length int64) {
-	if c.own.Load() {
-		objstore.Ahead(ctx, c.inner, key, offset, length)
+// ReadAhead implements objstore.Copies. It does not wait for resolve.
+func (c *claimedStore) ReadAhead(paged bool) objstore.ReadAhead {
+	if !c.own.Load() {
+		return nil
 	}
-}
-
-// Peek implements objstore.Copies, likewise.
-func (c *claimedStore) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
-	if c.own.Load() {
-		objstore.Peek(ctx, c.inner, key, length, use)
-	}
+	return objstore.NewReadAhead(c.inner, paged)
 }
 
 // storeTimeout is how long a read waits for the store alone. It is longer than the block cache waits for its disk.
@@ -229,14 +223,9 @@ func (f *fallback) Stat(ctx context.Context, key string) (objstore.Object, error
 // Forget implements objstore.Copies.
 func (f *fallback) Forget(key string) { objstore.Forget(f.Store, key) }
 
-// Ahead implements objstore.Copies.
-func (f *fallback) Ahead(ctx context.Context, key string, offset, length int64) {
-	objstore.Ahead(ctx, f.Store, key, offset, length)
-}
-
-// Peek implements objstore.Copies.
-func (f *fallback) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
-	objstore.Peek(ctx, f.Store, key, length, use)
+// ReadAhead implements objstore.Copies.
+func (f *fallback) ReadAhead(paged bool) objstore.ReadAhead {
+	return objstore.NewReadAhead(f.Store, paged)
 }
 
 // readWithFallback returns the answer of the store or of the peers, whichever comes first, or else the store's error.

@@ -14,7 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// A range of an object that the reader has never seen is in the block cache before it is read.
+// A range of an object that the reader has never seen is in the block cache before it is read. The block table and the
+// first bytes have requests of their own.
 func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 	random := make([]byte, 2<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
@@ -23,7 +24,7 @@ func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 		data = append(hex.AppendEncode(data, random[line*32:][:16]), `","type":"delta","index":0,"id":"`...)
 	}
 	for _, compress := range []bool{false, true} {
-		for offset, requests := range map[uint64]int64{0: 1, 3 << 20: 2} {
+		for offset, requests := range map[uint64]int64{0: 2, 3 << 20: 3} {
 			synctest.Test(t, func(t *testing.T) {
 				const length = 1 << 20
 				store, id := newNode(t, faultfs.New()).store, coldobject.ID{Group: 1, Object: 1}
@@ -45,17 +46,20 @@ func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 				if err := store.Put(t.Context(), id.Key(), o.Parts...); err != nil {
 					t.Fatal(err)
 				}
-				pin, at := cold.NewReader(cache, 0).Pin(1), stream.Cold{Group: 1, Object: 1, Offset: offset}
+				reader := cold.NewReader(cache, 0)
+				pin, at := reader.Pin(1), stream.Cold{Group: 1, Object: 1, Offset: offset}
 				defer pin.Release()
-				pin.Ahead(t.Context(), at, length)
+				ahead := reader.ReadAhead(false)
+				defer ahead.Close()
+				ahead.WantSpans(t.Context(), []stream.Span{{To: length, Cold: &at}}, false)
 				synctest.Wait()
 				before := cache.Stats()
-				got, err := pin.ReadSpan(t.Context(), at, length)
+				got, err := pin.ReadSpan(ahead.Attach(t.Context()), at, length)
 				if err != nil || !bytes.Equal(bytes.Join(got.Parts, nil), data[offset:][:length]) {
 					t.Fatalf("compressed %v, at %d: %v, or other bytes", compress, offset, err)
 				}
-				if after := cache.Stats(); int64(before.Requests) != requests || int64(after.Requests) != requests {
-					t.Errorf("compressed %v, at %d: %d requests before the read and %d after it, want %d",
+				if after := cache.Stats(); int64(before.Requests) > requests || after.Requests != before.Requests {
+					t.Errorf("compressed %v, at %d: %d requests before the read and %d after it, want at most %d",
 						compress, offset, before.Requests, after.Requests, requests)
 				}
 			})

@@ -90,24 +90,6 @@ func (p *Pin) ReadSpan(ctx context.Context, at stream.Cold, length int) (*Bytes,
 	return &Bytes{Parts: parts, buf: buf, pool: &r.buffers}, nil
 }
 
-// Ahead prefetches a range of a cold object that will be read soon. It does not block.
-func (p *Pin) Ahead(ctx context.Context, at stream.Cold, length uint64) {
-	r, id := p.reader, coldobject.At(at)
-	prefetch := func() bool {
-		from, size, known := r.blocks.StoredRange(id, at.Offset, length)
-		if known {
-			objstore.Ahead(ctx, r.store, id.Key(), from, size)
-		}
-		return known
-	}
-	if !prefetch() {
-		objstore.Peek(ctx, r.store, id.Key(), coldobject.HeadSize, func(head []byte) {
-			r.blocks.Learn(id, head)
-			prefetch()
-		})
-	}
-}
-
 // RecordEnds returns the positions in (from, to] at which records of the named stream end. The stream's bytes between
 // from and to must be in one cold object, whose index RecordEnds reads. The argument named "at" gives that object, and
 // the offset in it at which those bytes begin.

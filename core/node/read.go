@@ -179,7 +179,9 @@ func (r *reader) openPage(ctx context.Context, g *replica.Group, plan *stream.Pl
 	answer, err := page.New(ctx, plan, q, func() store.Source {
 		return q.CatchUp.Source(origin{g, history, q.Records}, &plan.Info, plan.From, func() store.Source {
 			pinned = g.Remote == nil
-			return r.newSource(g, plan.Info, history, q.Records)
+			s := r.newSource(g, plan.Info, history, q.Records)
+			s.pages.ReadAhead(r.objects, plan, q)
+			return s
 		})
 	})
 	if err == nil {

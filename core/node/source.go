@@ -34,16 +34,16 @@ func (r *reader) newSource(g *replica.Group, info stream.Info, history, records 
 	if g.Remote == nil {
 		s.pinned = g
 		g.Pin(info.ID)
-	} else if info.Expiry.TTL < 0 && !records { // otherwise each piece needs a call, which renews the TTL
-		p.cache = make(planCache)
 	}
-	// Planning ahead is only worth it if it needs no call to another node.
-	s.pages = page.Reader{Planner: p, PieceBytes: r.pieceBytes, Records: records, Ahead: g.Remote == nil || p.cache != nil}
+	// With a sliding TTL, each piece needs a call, which renews it. Record ends in memory need one too.
+	p.cache, p.cacheAll = make(planCache), g.Remote != nil && info.Expiry.TTL < 0 && !records
+	s.pages = page.Reader{Planner: p, PieceBytes: r.pieceBytes, Records: records}
 	return s
 }
 
 // Close implements store.Source.
 func (s *source) Close() {
+	s.pages.Close()
 	if s.pinned != nil {
 		s.pinned.Unpin(s.info.ID)
 	}
@@ -117,7 +117,8 @@ type planner struct {
 	history   bool           // it waits for no leader
 	reading   uint64         // the incarnation that a client reads; 0 for none
 	pinnedVia *replica.Group // the replica or route through which that incarnation is pinned
-	cache     planCache      // if nil, each range needs a query
+	cache     planCache      // nil unless it plans for a source
+	cacheAll  bool           // the cache also plans pieces
 }
 
 func (r *reader) planner() planner { return planner{groups: r.groups, objects: r.objects} }
@@ -161,7 +162,7 @@ func (p planner) through(ctx context.Context, g *replica.Group, r *page.Range) (
 func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (plan page.Plan, err error) {
 	pin := p.objects.Pin(g.ID) // before the plan, so that no object of it is deleted
 	plan, err = locate(g, r)
-	if err != nil && !p.history {
+	if err != nil && !p.history && !r.Ahead {
 		if err = g.Confirm(ctx); err == nil {
 			plan, err = locate(g, r)
 		}
@@ -176,7 +177,7 @@ func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (pla
 
 // remote gets a plan from another node. Its objects may be deleted at any time; the reader then requests a new plan.
 func (p planner) remote(ctx context.Context, g *replica.Group, r *page.Range) (page.Plan, error) {
-	if p.cache != nil && !r.Ends {
+	if r.Ahead || p.cacheAll && !r.Ends {
 		if spans := p.cache.plan(ctx, p, g, r); len(spans) > 0 || r.Ahead {
 			return page.Plan{Spans: spans, Objects: p.objects.Pin(g.ID)}, nil
 		}
@@ -225,12 +226,9 @@ type cachedPlan struct {
 	at       time.Time
 }
 
-// plan returns a plan of a whole range, or none if not all of it is known to be cold.
+// plan returns a plan of a whole range, or none if not all of it is known to be cold. For read-ahead, a part suffices.
 func (k planCache) plan(ctx context.Context, p planner, g *replica.Group, r *page.Range) []stream.Span {
 	known := k[r.ID]
-	if r.Ahead {
-		return known.slice(r.From, r.To)
-	}
 	if known == nil || r.Again || r.From < known.from || r.From >= known.to || time.Since(known.at) > cachedPlanTTL {
 		known = &cachedPlan{from: r.From, to: r.From + cachedPlanBytes, at: time.Now()}
 		plan, err := g.Remote.Plan(ctx, &forward.Query{
@@ -245,7 +243,7 @@ func (k planCache) plan(ctx context.Context, p planner, g *replica.Group, r *pag
 		}
 		k[r.ID] = known
 	}
-	if spans := known.slice(r.From, r.To); len(spans) > 0 && spans[len(spans)-1].To == r.To {
+	if spans := known.slice(r.From, r.To); r.Ahead || len(spans) > 0 && spans[len(spans)-1].To == r.To {
 		return spans
 	}
 	return nil

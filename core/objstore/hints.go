@@ -7,11 +7,29 @@ type Copies interface {
 	Store
 	// Forget evicts an object from the cache.
 	Forget(key string)
-	// Ahead prefetches a range that will be read soon. It does not block.
-	Ahead(ctx context.Context, key string, offset, length int64)
-	// Peek loads up to length bytes from the start of an object, for a reader that needs them to compute the range for
-	// Ahead. It does not block, and calls use on another goroutine, or never.
-	Peek(ctx context.Context, key string, length int, use func(head []byte))
+	// ReadAhead returns the read-ahead for a new reader, or nil if there is no cache. A paged reader stops before the end of its
+	// data, and may be followed by another that continues there.
+	ReadAhead(paged bool) ReadAhead
+}
+
+// ReadAhead loads what one reader is going to read into a cache. No method blocks.
+type ReadAhead interface {
+	// Want replaces the list of parts that the reader is going to read, in order, and takes ownership of it. The cache loads as
+	// many as its limits allow. The reader calls Want again as it advances, or else counts as stalled.
+	Want(ctx context.Context, parts []Part)
+	// Attach returns the context for the reader's own reads.
+	Attach(ctx context.Context) context.Context
+	// Close cancels the requests that no other reader needs, and releases the memory.
+	Close()
+}
+
+// Part is a range of an object.
+type Part struct {
+	Key            string
+	Offset, Length int64 // a negative Offset means that many bytes at the end of the object
+	// If Locate is set, the range is only a header, from which Locate computes the range that will be read. It must not block or
+	// use the store, and may be called on any goroutine.
+	Locate func(header []byte) (offset, length int64)
 }
 
 // Forget calls Copies.Forget if the store has a cache.
@@ -21,18 +39,12 @@ func Forget(s Store, key string) {
 	}
 }
 
-// Ahead calls Copies.Ahead if the store has a cache.
-func Ahead(ctx context.Context, s Store, key string, offset, length int64) {
+// NewReadAhead calls Copies.ReadAhead if the store has a cache, and otherwise returns nil.
+func NewReadAhead(s Store, paged bool) ReadAhead {
 	if copies, ok := s.(Copies); ok {
-		copies.Ahead(ctx, key, offset, length)
+		return copies.ReadAhead(paged)
 	}
-}
-
-// Peek calls Copies.Peek if the store has a cache.
-func Peek(ctx context.Context, s Store, key string, length int, use func(head []byte)) {
-	if copies, ok := s.(Copies); ok {
-		copies.Peek(ctx, key, length, use)
-	}
+	return nil
 }
 
 // Source reads one object of a store.

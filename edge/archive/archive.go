@@ -122,10 +122,13 @@ func (w unfolded) Read(ctx context.Context, name stream.Name, request store.Read
 	}
 	first.Info.Age, first.Info.Unconfirmed = info.Age, info.Unconfirmed
 	s := &source{reader: r, info: info, began: f.root, known: map[stream.Name]found{name: f}}
-	s.pages = page.Reader{Planner: s, PieceBytes: r.options.PieceBytes, Ahead: true}
+	s.pages = page.Reader{Planner: s, PieceBytes: r.options.PieceBytes}
 	answer, err := page.New(ctx, &first, request, func() store.Source {
 		from := origin{r, f.root.Store, f.root.Epoch, info.Tail}
-		return request.CatchUp.Source(from, &first.Info, first.From, func() store.Source { return s })
+		return request.CatchUp.Source(from, &first.Info, first.From, func() store.Source {
+			s.pages.ReadAhead(r.objects, &first, request)
+			return s
+		})
 	})
 	if err == nil && info.Fork != nil { // otherwise the entry has everything
 		err = unavailable(s.checkStored(ctx, page.Range{Name: name, ID: info.ID, From: answer.From, To: answer.Next}))
@@ -168,7 +171,7 @@ type source struct {
 func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error) {
 	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
 	piece, err := s.pages.Piece(ctx, of)
-	if errors.Is(err, objstore.ErrNotFound) {
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errNotYet) { // read-ahead may have looked up a fork's source too early
 		clear(s.known)
 		piece, err = s.pages.Piece(ctx, of)
 	}
@@ -182,7 +185,7 @@ func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error)
 }
 
 // Close implements store.Source.
-func (s *source) Close() {}
+func (s *source) Close() { s.pages.Close() }
 
 // Plan implements page.Planner. If the object store lacks a part of the range, only a node has it: the source of a fork
 // may be in another group, whose last checkpoint is older than the fork.

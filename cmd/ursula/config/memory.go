@@ -27,7 +27,7 @@ type Budgets struct {
 	Shards       int64 // of the journal, at most
 	Streams      int64 // entries in memory at which writes are refused
 	LargeEntries int64 // the same, for the bytes of attributes and producers
-	BlockCache   int64 // copies of objects in S3
+	BlockCache   int64 // copies of objects in S3, and what is read ahead
 	Indexes      int64 // each of the caches for the stream index and for the indexes of objects
 	Events       int64 // each of recent events, awareness messages, and changes that are queued for readers
 	Transit      int64 // large entries from leaders; half as much each for calls, and for reads of the log
@@ -63,7 +63,7 @@ func BudgetsFor(memory int64) Budgets {
 		Shards:       count(1, 1, 1, 4),
 		Streams:      count(50_000, 100_000, 250_000, 1<<20),
 		LargeEntries: size(8, 16, 32, 64),
-		BlockCache:   size(8, 16, 40, 64),
+		BlockCache:   size(8, 16, 40, 128),
 		Indexes:      size(4, 6, 12, 16),
 		Events:       size(4, 8, 16, 64),
 		Transit:      size(24, 68, 160, 1024),

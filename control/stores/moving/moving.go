@@ -154,14 +154,9 @@ func (b *Store) Forget(key string) {
 	objstore.Forget(b.former.Store, key)
 }
 
-// Ahead implements objstore.Copies.
-func (b *Store) Ahead(ctx context.Context, key string, offset, length int64) {
-	objstore.Ahead(ctx, b.options.Current, key, offset, length)
-}
-
-// Peek implements objstore.Copies.
-func (b *Store) Peek(ctx context.Context, key string, length int, use func(head []byte)) {
-	objstore.Peek(ctx, b.options.Current, key, length, use)
+// ReadAhead implements objstore.Copies.
+func (b *Store) ReadAhead(paged bool) objstore.ReadAhead {
+	return objstore.NewReadAhead(b.options.Current, paged)
 }
 
 // Delete implements objstore.Store. It records the tombstone first: Run checks for one after each copy, and repeats the deletion.

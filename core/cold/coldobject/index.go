@@ -163,9 +163,9 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 	return e, e.To <= stream.MaxOffset && e.Offset+length <= data && validEnds(e.From, e.To, e.ends)
 }
 
-// tailSize is how many bytes ReadIndex first reads from the end of an object. For most objects, these bytes include the
+// TailSize is how many bytes ReadIndex first reads from the end of an object. For most objects, these bytes include the
 // footer and the whole index, so no second read is needed.
-const tailSize = 64 << 10
+const TailSize = 64 << 10
 
 // ReadIndex reads and verifies an object's index, given the object's stored size. Any error is a *CorruptionError,
 // wraps formats.ErrNewer, or comes from src or objstore.Confirm.
@@ -178,7 +178,7 @@ func ReadIndex(ctx context.Context, src Source, id ID, size int64) (*Index, erro
 }
 
 func readIndex(ctx context.Context, src Source, id ID, size int64) (*Index, error) {
-	f, tail, err := readFooter(ctx, src, id, size, tailSize)
+	f, tail, err := readFooter(ctx, src, id, size, TailSize)
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"ursula/core/objstore"
 	"ursula/core/objstore/blockcache"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/integration/scenario"
@@ -27,6 +28,13 @@ func readAll(t *testing.T, c *blockcache.Cache, key string, data []byte) {
 		}
 		synctest.Wait() // for what was read ahead
 	}
+}
+
+// announce tells the cache that a page has the first bytes of an object.
+func announce(t *testing.T, c *blockcache.Cache, key string, length int64) {
+	r := c.ReadAhead(true)
+	t.Cleanup(r.Close)
+	r.Want(t.Context(), []objstore.Part{{Key: key, Length: length}})
 }
 
 // TestSequentialReadsTakeLargeRequests reads 64 MiB, as catch-up does: from one object, and
@@ -73,7 +81,7 @@ func TestWhatIsToldAheadIsThere(t *testing.T) {
 		s := newStore()
 		data, c := s.fill("a.x", 8<<20), open(t, s, blockcache.Options{})
 		for range 2 {
-			c.Ahead(t.Context(), "a.x", 0, int64(len(data)))
+			announce(t, c, "a.x", int64(len(data)))
 			synctest.Wait()
 			if n := len(s.sent()); n != 1 {
 				t.Fatalf("%d requests", n)
@@ -91,7 +99,7 @@ func TestAReaderGoesOnBehindWhatWasToldAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore()
 		data, c := s.fill("a.x", 64<<20), open(t, s, blockcache.Options{})
-		c.Ahead(t.Context(), "a.x", 0, 16<<20)
+		announce(t, c, "a.x", 16<<20)
 		readAll(t, c, "a.x", data)
 		if n := len(s.sent()); n > 7 {
 			t.Errorf("%d requests", n)
@@ -107,7 +115,7 @@ func TestWhatIsToldAheadIsNoPace(t *testing.T) {
 		c := open(t, s, blockcache.Options{})
 		s.fill("g1/a.x", 12*block-5)
 		s.fill("g1/b.x", 8<<20)
-		c.Ahead(t.Context(), "g1/a.x", 0, 12*block)
+		announce(t, c, "g1/a.x", 12*block)
 		synctest.Wait()
 		if _, err := c.Get(t.Context(), "g1/b.x", make([]byte, 10), 0); err != nil {
 			t.Fatal(err)

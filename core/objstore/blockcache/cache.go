@@ -1,8 +1,8 @@
 // Package blockcache caches ranges of another store's objects in memory and on the local disk, to minimize requests to that store.
 //
 // Objects must be immutable, and keys must never be reused. An object is divided into chunks. One request loads a window
-// of adjacent chunks: at first only those that a reader needs, and more with each step of a sequential read. Windows
-// stay in memory, and their chunks are written to the disk in the background.
+// of adjacent chunks. Windows stay in memory, and their chunks are written to the disk in the background. A reader that
+// announces its ranges (ReadAhead) has them loaded concurrently. For other reads, windows grow with each sequential step.
 //
 // Invariants:
 //   - readers of the same chunk share a request, which is canceled when the last of them gives up;
@@ -76,6 +76,8 @@ type Cache struct {
 	windows    map[chunk]*window // a window is listed under each of its chunks
 	lru        slru[*window]     // loaded windows only
 	used       int64             // bytes of memory
+	held       int64             // the part of used that readers hold
+	readers    map[*reader]bool  // the active ones
 	maxChunks  int64             // upper bound on the numbers of cached chunks, exclusive
 	sizes      map[string]int64  // of objects
 	generation uint64            // incremented by Forget, so that a concurrent Stat does not cache a stale size
@@ -103,7 +105,7 @@ func Open(store objstore.Store, o Options) (*Cache, error) {
 	}
 	c := &Cache{
 		store: store, budget: o.Memory, window: min(max(o.Memory/6/chunkBytes, 1), maxWindow),
-		windows: make(map[chunk]*window), lru: newSLRU[*window](o.Memory),
+		windows: make(map[chunk]*window), lru: newSLRU[*window](o.Memory), readers: make(map[*reader]bool),
 		sizes: make(map[string]int64), triggers: make(map[chunk]trigger), carried: make(map[string]int64),
 	}
 	c.buffers.largest = c.window*chunkBytes + padding
@@ -125,6 +127,9 @@ func Open(store objstore.Store, o Options) (*Cache, error) {
 func (c *Cache) Close() {
 	c.mu.Lock()
 	c.closed = true
+	for r := range c.readers {
+		r.stop()
+	}
 	for _, w := range c.windows {
 		w.cancel()
 	}

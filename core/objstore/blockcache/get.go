@@ -55,6 +55,7 @@ func (c *Cache) readPart(ctx context.Context, key string, dst []byte, offset int
 // Both are nil if memory is full.
 func (c *Cache) find(ctx context.Context, key string, offset int64, length int) (*window, *slot, error) {
 	at := chunk{key, offset / chunkBytes}
+	r, _ := ctx.Value(readerKey{c}).(*reader)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if size, ok := c.sizes[key]; ok && offset >= size {
@@ -63,13 +64,23 @@ func (c *Cache) find(ctx context.Context, key string, offset int64, length int) 
 	if !c.isLoaded(at) && objstore.IsCachedOnly(ctx) {
 		return nil, nil, objstore.ErrNotCached
 	}
-	c.fireTriggers(ctx, at)
+	if r != nil {
+		r.consume(at)
+	}
+	guess := r == nil || r.paged // what will be read next
+	if guess {
+		c.fireTriggers(ctx, at)
+	}
 	w := c.windows[at]
 	if w == nil {
 		if s := c.disk.find(at); s != nil {
 			return nil, s, s.checkEOF(offset % chunkBytes)
 		}
-		w = c.begin(ctx, at, (offset+int64(length)-1)/chunkBytes+1-at.n)
+		if chunks := chunksOf(offset+int64(length)) - at.n; guess {
+			w = c.begin(ctx, at, chunks)
+		} else if w = c.request(ctx, at, chunks, false); w != nil {
+			w.announced = true
+		}
 	}
 	if w != nil {
 		w.readers++

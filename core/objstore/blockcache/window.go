@@ -5,6 +5,7 @@ import (
 	"context"
 	"path"
 	"sync"
+	"time"
 	"unsafe"
 )
 
@@ -30,12 +31,16 @@ type window struct {
 	read    int64               // highest offset read so far
 	lru     *slruEntry[*window] // nil until it is loaded
 	unsaved *list.Element       // in the queue for the disk, or nil
+
+	holders   int       // readers that are going to read it
+	announced bool      // it was loaded for such a reader, and has no trigger
+	keptUntil time.Time // until when read-ahead does not evict it unread
 }
 
 func (w *window) start() int64 { return w.first.n * chunkBytes }
 
 // request starts loading up to the given number of chunks, stopping at the first that is cached or loading. It returns
-// nil if memory is full. Read-ahead never evicts unread windows. The caller holds c.mu.
+// nil if memory is full. The caller holds c.mu.
 func (c *Cache) request(ctx context.Context, first chunk, chunks int64, ahead bool) *window {
 	length := c.missing(first, min(chunks, c.window)) * chunkBytes
 	size, sized := c.sizes[first.key]
@@ -78,7 +83,10 @@ func (c *Cache) has(at chunk) bool { return c.windows[at] != nil || c.disk.find(
 // reserve reserves memory, evicting windows if necessary, and reports whether it succeeded.
 func (c *Cache) reserve(size int64, ahead bool) bool {
 	for c.used+size > c.budget {
-		old, ok := c.lru.victim(func(w *window) bool { return w.readers == 0 && (w.read > 0 || !ahead) })
+		now := time.Now()
+		old, ok := c.lru.victim(func(w *window) bool {
+			return w.readers == 0 && w.holders == 0 && (w.read > 0 || !ahead || now.After(w.keptUntil))
+		})
 		if !ok {
 			return false
 		}
@@ -112,6 +120,9 @@ func (c *Cache) finish(w *window, data []byte, err error) {
 func (c *Cache) trim(w *window) {
 	size := int64(cap(w.data)) + windowOverhead
 	c.used += size - w.size
+	if w.holders > 0 {
+		c.held += size - w.size
+	}
 	w.size = size
 	length := int64(len(w.data))
 	if length == w.length {
@@ -119,7 +130,9 @@ func (c *Cache) trim(w *window) {
 	}
 	putBounded(c.sizes, maxSizes, w.first.key, w.start()+length)
 	chunks := chunksOf(length)
-	c.adjustTrigger(w.first, w.chunks, chunks)
+	if !w.announced {
+		c.adjustTrigger(w.first, w.chunks, chunks)
+	}
 	for ; w.chunks > chunks; w.chunks-- {
 		delete(c.windows, w.first.plus(w.chunks-1))
 	}
@@ -130,14 +143,8 @@ func (c *Cache) unpin(w *window, offset int64, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w.readers--
-	linked := c.linked(w)
-	if w.lru == nil && w.readers == 0 {
-		w.cancel()
-		if linked {
-			c.unlink(w)
-		}
-	}
-	if w.lru == nil || !linked {
+	c.cancelUnwanted(w)
+	if w.lru == nil || !c.linked(w) {
 		return
 	}
 	if n > 0 && offset < w.read {
@@ -145,6 +152,16 @@ func (c *Cache) unpin(w *window, offset int64, n int) {
 		c.disk.promote(c.disk.find(w.first.plus(offset / chunkBytes)))
 	}
 	w.read = max(w.read, offset+int64(n))
+}
+
+// cancelUnwanted cancels the request for a window that nobody waits for or holds.
+func (c *Cache) cancelUnwanted(w *window) {
+	if w.lru == nil && w.readers == 0 && w.holders == 0 {
+		w.cancel()
+		if c.linked(w) {
+			c.unlink(w)
+		}
+	}
 }
 
 func (c *Cache) linked(w *window) bool { return c.windows[w.first] == w }
@@ -159,6 +176,7 @@ func (c *Cache) unlink(w *window) {
 		c.used -= w.size
 		if w.readers == 0 {
 			c.buffers.put(w.data)
+			w.data = nil // a reader may still hold w
 		}
 	}
 	c.disk.dequeue(w)
@@ -167,10 +185,14 @@ func (c *Cache) unlink(w *window) {
 // growth is the factor by which a sequential reader's windows grow.
 const growth = 4
 
+// keepGuessed is how long a window that a trigger has loaded waits for its reader, who may have left.
+const keepGuessed = 5 * time.Second
+
 // maxTriggers limits the number of sequential readers that are tracked.
 const maxTriggers = 1 << 10
 
-// trigger starts the read-ahead of the next window when a read reaches its chunk, as only a sequential reader would. At first
+// trigger serves sequential readers that cannot announce their ranges: other servers, and clients with a request for each page.
+// It starts the read-ahead of the next window when a read reaches its chunk, as only such a reader would. At first
 // that chunk is the middle of a window. At the maximum window size it is the first chunk, which the reader touches while it
 // waits for that window. Two requests are then always in flight, and the store works while its last response is consumed.
 type trigger struct {
@@ -207,24 +229,6 @@ func (c *Cache) fireTriggers(ctx context.Context, at chunk) {
 	}
 }
 
-// Ahead implements objstore.Copies. It loads as much as fits into one request, if memory allows. A reader that continues
-// past that range keeps the same window size.
-func (c *Cache) Ahead(ctx context.Context, key string, offset, length int64) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	first := chunk{key, offset / chunkBytes}
-	for left := chunksOf(offset+length) - first.n; left > 0; left-- {
-		if !c.has(first) {
-			if w := c.request(ctx, first, left, true); w != nil {
-				next := first.plus(w.chunks)
-				putBounded(c.triggers, maxTriggers, next, trigger{next: next.n, chunks: w.chunks})
-			}
-			return
-		}
-		first = first.plus(1)
-	}
-}
-
 // readAhead loads a sequential reader's next window.
 func (c *Cache) readAhead(ctx context.Context, first chunk, windowChunks int64) {
 	chunks := windowChunks
@@ -242,7 +246,9 @@ func (c *Cache) readAhead(ctx context.Context, first chunk, windowChunks int64) 
 	c.setTrigger(at, first, chunks)
 	for n := range chunks {
 		if !c.has(first.plus(n)) {
-			c.request(ctx, first.plus(n), chunks-n, true)
+			if w := c.request(ctx, first.plus(n), chunks-n, true); w != nil {
+				w.keptUntil = time.Now().Add(keepGuessed)
+			}
 			return
 		}
 	}

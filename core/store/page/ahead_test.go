@@ -4,92 +4,344 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
-	"strings"
+	"io"
+	"math/rand/v2"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/objstoretest"
+	"ursula/core/store"
 	"ursula/core/store/page"
 	"ursula/core/stream"
+	"ursula/integration/scenario"
 )
 
-// TestObjectsAreToldAhead reads a stream to its end, and wants the store to know of each object
-// before it is read, but for those of the first piece, and not to be told of any too often.
-func TestObjectsAreToldAhead(t *testing.T) {
-	for name, row := range map[string]struct{ size, objects, first, most int }{
-		"Large": {size: 7 << 20, objects: 6, first: 1, most: 5},
-		"Small": {size: 10_000, objects: 200, first: 11, most: 400},
+// stored serves objects from memory. Their parts may share bytes, so large streams are cheap.
+type stored struct {
+	objstore.Conditional
+	objects map[string][][]byte
+}
+
+func (s stored) Get(_ context.Context, key string, dst []byte, offset int64) (n int, err error) {
+	for _, part := range s.objects[key] {
+		skip := min(offset, int64(len(part)))
+		n, offset = n+copy(dst[n:], part[skip:]), offset-skip
+	}
+	if n < len(dst) {
+		err = io.EOF
+	}
+	return n, err
+}
+
+func (s stored) Stat(_ context.Context, key string) (objstore.Object, error) {
+	object := objstore.Object{Key: key}
+	for _, part := range s.objects[key] {
+		object.Size += int64(len(part))
+	}
+	return object, nil
+}
+
+// distant has streams in a store that is as distant as S3, behind a cache.
+type distant struct {
+	t       *testing.T
+	stored  stored
+	store   *objstoretest.Distant
+	cache   *blockcache.Cache
+	objects *cold.Reader
+	spans   map[stream.Name][]stream.Span
+	random  []byte // each span has a prefix of it
+}
+
+const (
+	flushed     = 8_000_000 // bytes of an object
+	ampleCache  = 128 << 20
+	smallCache  = 8 << 20 // of a server with 256 MiB
+	wholeStream = stream.MaxOffset
+)
+
+func onDistant(t *testing.T, memory int64, test func(d *distant)) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &distant{t: t, stored: stored{objects: make(map[string][][]byte)}, spans: make(map[stream.Name][]stream.Span)}
+		d.store, d.random = &objstoretest.Distant{Conditional: d.stored}, make([]byte, flushed)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(d.random)
+		var err error
+		if d.cache, err = blockcache.Open(d.store, blockcache.Options{Memory: memory}); err != nil {
+			t.Fatal(err)
+		}
+		defer d.cache.Close()
+		d.objects = cold.NewReader(d.cache, 0)
+		test(d)
+	})
+}
+
+func (d *distant) tail(name stream.Name) uint64 {
+	if spans := d.spans[name]; len(spans) > 0 {
+		return spans[len(spans)-1].To
+	}
+	return 0
+}
+
+// write appends size bytes to a stream in each of so many objects, where they lie between the bytes of others.
+func (d *distant) write(name stream.Name, objects int, size, others uint64) {
+	for range objects {
+		from, id := d.tail(name), coldobject.ID{Group: 1, Object: uint64(len(d.stored.objects) + 1)}
+		ranges := []coldobject.Range{{Name: name, From: from, To: from + size, Parts: [][]byte{d.random[:size]}, Ends: []uint64{from + size}}}
+		if other := [][]byte{d.random[:others]}; others > 0 {
+			ranges = []coldobject.Range{{Name: "a", To: others, Parts: other}, ranges[0], {Name: "z", To: others, Parts: other}}
+		}
+		o, err := coldobject.Build(nil, id, ranges)
+		if err != nil {
+			d.t.Fatal(err)
+		}
+		d.stored.objects[id.Key()] = o.Parts
+		d.spans[name] = append(d.spans[name], stream.Span{From: from, To: from + size, Cold: &stream.Cold{Group: 1, Object: id.Object, Offset: others}})
+	}
+}
+
+func (d *distant) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
+	plan, err := (&planner{spans: d.spans}).Plan(ctx, r)
+	for _, s := range plan.Spans {
+		if s.Cold != nil {
+			s.Cold.Group = 1
+		}
+	}
+	return page.Plan{Spans: plan.Spans, Objects: d.objects.Pin(1)}, err
+}
+
+// client reads one stream.
+type client struct {
+	*distant
+	name  stream.Name
+	at    uint64
+	pages page.Reader
+}
+
+func (d *distant) open(name stream.Name, from uint64, q store.ReadRequest) *client {
+	c := &client{d, name, from, page.Reader{Planner: d, PieceBytes: store.PieceBytes, Records: q.Records}}
+	q.From.Position = from
+	c.pages.ReadAhead(d.objects, &stream.Plan{Info: stream.Info{Name: name, Tail: d.tail(name)}, From: from}, q)
+	return c
+}
+
+// readTo reads on to a position, and compares the stream's own bytes.
+func (c *client) readTo(to uint64) {
+	for to = min(to, c.tail(c.name)); c.at < to; {
+		piece, err := c.pages.Piece(c.t.Context(), page.Range{Name: c.name, From: c.at, To: to})
+		if err != nil {
+			c.t.Errorf("%s at %d: %v", c.name, c.at, err)
+			return
+		}
+		last := c.spans[c.name][len(c.spans[c.name])-1]
+		for _, part := range piece.Parts {
+			if !bytes.HasPrefix(c.random[c.at%(last.To-last.From):], part) {
+				c.t.Errorf("%s has other bytes at %d", c.name, c.at)
+			}
+			c.at += uint64(len(part))
+		}
+		piece.Release()
+	}
+}
+
+func (d *distant) read(name stream.Name, from uint64, q store.ReadRequest) {
+	c := d.open(name, from, q)
+	defer c.pages.Close()
+	c.readTo(from + q.Max)
+}
+
+// requests returns those that were made since the last call, once all have ended.
+func (d *distant) requests() objstoretest.Requests {
+	time.Sleep(time.Second)
+	return d.store.Take(nil)
+}
+
+// replay reads a stream of 25 flushed objects, and wants about one request for each, at 180 MB/s.
+func (d *distant) replay(name stream.Name) {
+	began := time.Now()
+	d.read(name, 0, store.ReadRequest{Max: wholeStream})
+	rate := float64(d.tail(name)) / 1e6 / time.Since(began).Seconds()
+	n := 0
+	for _, r := range d.requests() {
+		if !r.Began.Before(began) {
+			n++
+		}
+	}
+	if n > 28 || rate < 180 {
+		d.t.Errorf("%d requests and %.0f MB/s, want at most 28 and at least 180", n, rate)
+	}
+}
+
+func TestAChatIsRequestedAtOnce(t *testing.T) {
+	for _, objects := range []int{11, 48} {
+		for name, row := range map[string]struct {
+			waves int
+			read  func(d *distant)
+		}{
+			"one page": {3, func(d *distant) { d.read("s", 0, store.ReadRequest{Max: wholeStream}) }},
+			"records":  {4, func(d *distant) { d.read("s", 0, store.ReadRequest{Max: wholeStream, Records: true}) }},
+			"catch-up": {3, func(d *distant) {
+				c := d.open("s", 0, store.ReadRequest{Max: store.PieceBytes, CatchUp: new(store.CatchUp)})
+				defer c.pages.Close()
+				for c.at < d.tail("s") && !t.Failed() {
+					from := c.at
+					c.at += store.PieceBytes / 2 // a page of JSON first looks for its end
+					c.readTo(from + store.PieceBytes)
+					c.at = from
+					c.readTo(from + store.PieceBytes)
+				}
+			}},
+		} {
+			onDistant(t, ampleCache, func(d *distant) {
+				d.write("s", objects, 40_000, 600_000)
+				row.read(d)
+				if all := d.requests(); all.Waves() > row.waves {
+					t.Errorf("%s, %d objects: %d requests in %d waves, want %d", name, objects, len(all), all.Waves(), row.waves)
+				}
+			})
+		}
+	}
+}
+
+func TestAChainOfForksIsRequestedAtOnce(t *testing.T) {
+	onDistant(t, ampleCache, func(d *distant) {
+		var name stream.Name
+		for i := range 11 {
+			source := name
+			if name = stream.Name(fmt.Sprint("fork", i)); i > 0 {
+				d.spans[name] = []stream.Span{{To: d.tail(source), Inherited: &stream.Fork{Source: source}}}
+			}
+			d.write(name, 1, 4000, 600_000)
+		}
+		d.read(name, 0, store.ReadRequest{Max: wholeStream})
+		if all := d.requests(); len(all) != 22 || all.Waves() > 3 {
+			t.Errorf("%d requests in %d waves, want 22 in 3", len(all), all.Waves())
+		}
+	})
+}
+
+func TestAReplayIsFastWhateverOthersHaveLeft(t *testing.T) {
+	scenario.Large(t)
+	for name, leave := range map[string]func(c *client){
+		"nobody":    nil,
+		"abandoned": func(c *client) { c.pages.Close() },
+		"stalled":   func(*client) { time.Sleep(3 * time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, end := objectsOf(row.size, row.objects)
-			r := page.Reader{Planner: s, PieceBytes: 100_000, Ahead: true}
-			for at := uint64(0); at < end; {
-				piece, err := r.Piece(t.Context(), page.Range{Name: "s", From: at, To: end})
-				if err != nil {
-					t.Fatal(err)
+			onDistant(t, ampleCache, func(d *distant) {
+				d.write("s", 25, flushed, 0)
+				for i := 0; i < 8 && leave != nil; i++ {
+					other := stream.Name(fmt.Sprint("other", i))
+					d.write(other, 3, flushed, 0)
+					c := d.open(other, 0, store.ReadRequest{Max: wholeStream})
+					c.readTo(1_000_000)
+					leave(c)
+					synctest.Wait()
 				}
-				at += piece.Size()
-				piece.Release()
-				if next := at / uint64(row.size); at < end && next >= uint64(row.first) && !s.prefetched(next) {
-					t.Fatalf("nobody told of object %d", next)
-				}
+				d.replay("s")
+			})
+		})
+	}
+}
+
+func TestReplaysShareTheMemory(t *testing.T) {
+	for _, memory := range []int64{ampleCache, smallCache} {
+		onDistant(t, memory, func(d *distant) {
+			for i := range 16 {
+				d.write(stream.Name(fmt.Sprint("s", i)), 3, flushed, 0)
 			}
-			if s.held != 0 {
-				t.Errorf("%d plans are not released", s.held)
+			var readers sync.WaitGroup
+			for name := range d.spans {
+				readers.Go(func() {
+					c := d.open(name, 0, store.ReadRequest{Max: wholeStream})
+					defer c.pages.Close()
+					for c.at < d.tail(name) && !t.Failed() {
+						c.readTo(c.at + 1<<20)
+						if used := d.cache.Stats().MemoryBytes; used > memory {
+							t.Errorf("%d bytes in a cache of %d", used, memory)
+						}
+					}
+				})
 			}
-			if len(s.ahead) > row.most {
-				t.Errorf("told %d times of %d objects", len(s.ahead), row.objects)
+			readers.Wait()
+			if ratio := float64(d.requests().Bytes()) / (16 * 3 * flushed); ratio > 1.1 {
+				t.Errorf("a cache of %d MiB has fetched %.2f times the bytes", memory>>20, ratio)
 			}
 		})
 	}
 }
 
-// slow takes a second for each read.
-type slow struct{ *planner }
-
-func (s slow) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
-	plan, err := s.planner.Plan(ctx, r)
-	plan.Objects = s
-	return plan, err
+func TestReadersOfOneStreamShareTheirRequests(t *testing.T) {
+	for _, row := range []struct {
+		objects, requests int
+		size, others      uint64
+	}{{11, 22, 4000, 600_000}, {2, 5, 4_000_000, 0}} {
+		onDistant(t, ampleCache, func(d *distant) {
+			d.write("s", row.objects, row.size, row.others)
+			var readers sync.WaitGroup
+			for range 100 {
+				readers.Go(func() { d.read("s", 0, store.ReadRequest{Max: wholeStream}) })
+			}
+			readers.Wait()
+			if n := len(d.requests()); n > row.requests {
+				t.Errorf("%d requests for %d objects, want %d", n, row.objects, row.requests)
+			}
+		})
+	}
 }
 
-func (s slow) ReadSpan(ctx context.Context, at stream.Cold, length int) (*cold.Bytes, error) {
-	time.Sleep(time.Second)
-	return s.planner.ReadSpan(ctx, at, length)
+// The limits are what release 0.7 fetches, whose cache grows its requests in the same way.
+func TestOnePageFetchesLittle(t *testing.T) {
+	for size, chunks := range map[uint64]int64{1000: 1, 100_000: 1, 1_000_000: 21} {
+		onDistant(t, ampleCache, func(d *distant) {
+			d.write("s", 3, flushed, 0)
+			d.read("s", 0, store.ReadRequest{Max: size})
+			if got := d.requests().Bytes(); got > chunks*4*65_544 {
+				t.Errorf("%d bytes were fetched for a page of %d", got, size)
+			}
+		})
+	}
 }
 
-// TestSmallObjectsAreReadInParallel reads one piece from a hundred objects, in simulated time.
-func TestSmallObjectsAreReadInParallel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, end := objectsOf(2, 100)
-		var want string
-		var ends []uint64
-		for i := range uint64(100) {
-			s.objects[i] = fmt.Sprintf("%02d", i)
-			want, ends = want+s.objects[i], append(ends, 2*i+1, 2*i+2)
+func TestPagesOfOneClientTakeLargeRequests(t *testing.T) {
+	onDistant(t, ampleCache, func(d *distant) {
+		const objects, size = 8, 900_000
+		d.write("s", objects, flushed, 0)
+		for at := uint64(0); at < d.tail("s"); at += size {
+			d.read("s", at, store.ReadRequest{Max: size})
 		}
-		r, began := page.Reader{Planner: slow{s}, PieceBytes: 1000, Records: true}, time.Now()
-		piece, err := r.Piece(t.Context(), page.Range{Name: "s", To: end})
-		if got := string(bytes.Join(piece.Parts, nil)); err != nil || got != want || !slices.Equal(piece.Ends, ends) {
-			t.Errorf("got %q with the ends %d, %v", got, piece.Ends, err)
-		}
-		if rounds := int(time.Since(began) / time.Second); rounds != 25 {
-			t.Errorf("%d rounds of reads, want 25", rounds)
+		if all := d.requests(); len(all) > objects+4 || all.Bytes() > objects*flushed*101/100 {
+			t.Errorf("%d requests for %d bytes", len(all), all.Bytes())
 		}
 	})
 }
 
-// objectsOf is a stream of objects with so many bytes each.
-func objectsOf(size, objects int) (s *planner, end uint64) {
-	s = &planner{objects: make(map[uint64]string)}
-	var spans []stream.Span
-	for i := range uint64(objects) {
-		s.objects[i] = strings.Repeat("x", size)
-		spans = append(spans, stream.Span{From: end, To: end + uint64(size), Cold: &stream.Cold{Object: i}})
-		end += uint64(size)
-	}
-	s.spans = map[stream.Name][]stream.Span{"s": spans}
-	return s, end
+// A slow client keeps only what it reads in a few seconds, although it never stalls.
+func TestSlowReadersLeaveTheMemoryToOthers(t *testing.T) {
+	scenario.Large(t)
+	onDistant(t, ampleCache, func(d *distant) {
+		d.write("s", 25, flushed, 0)
+		var slow []*client
+		for i := range 4 {
+			name := stream.Name(fmt.Sprint("slow", i))
+			d.write(name, 4, flushed, 0)
+			slow = append(slow, d.open(name, 0, store.ReadRequest{Max: wholeStream}))
+			defer slow[i].pages.Close()
+		}
+		for range 10 {
+			time.Sleep(time.Second)
+			for _, c := range slow {
+				c.readTo(c.at + 300_000)
+			}
+		}
+		began := time.Now()
+		d.read("s", 0, store.ReadRequest{Max: wholeStream})
+		if rate := 200 / time.Since(began).Seconds(); rate < 150 {
+			t.Errorf("%.0f MB/s beside slow readers", rate)
+		}
+	})
 }

@@ -19,9 +19,8 @@ import (
 type planner struct {
 	spans   map[stream.Name][]stream.Span
 	objects map[uint64]string
-	moved   func()   // called once when an object is missing
-	held    int      // plans not released
-	ahead   []uint64 // objects that will be read soon
+	moved   func() // called once when an object is missing
+	held    int    // plans not released
 }
 
 func (s *planner) Plan(_ context.Context, r page.Range) (page.Plan, error) {
@@ -44,12 +43,6 @@ func (s *planner) Plan(_ context.Context, r page.Range) (page.Plan, error) {
 }
 
 func (s *planner) Release() { s.held-- }
-
-func (s *planner) Ahead(_ context.Context, at stream.Cold, _ uint64) {
-	s.ahead = append(s.ahead, at.Object)
-}
-
-func (s *planner) prefetched(object uint64) bool { return slices.Contains(s.ahead, object) }
 
 func (s *planner) ReadSpan(_ context.Context, at stream.Cold, length int) (*cold.Bytes, error) {
 	object, ok := s.objects[at.Object]

@@ -3,8 +3,8 @@
 // A Planner locates a range of a stream: in memory, in cold objects, or in the source of a fork. The package reads these locations
 // in order, and returns pieces of bounded size, so that a page may be larger than memory.
 //
-// Invariants: a piece has the bytes of its range, verified and in order; nothing is
-// held between two pieces.
+// Invariants: a piece has the bytes of its range, verified and in order; no object is
+// pinned between two pieces.
 //
 // The package does not know nodes, groups or replication. A node plans with its
 // replicas; a reader without a node plans with what it knows of the cold objects.
@@ -27,19 +27,19 @@ import (
 	"ursula/core/stream"
 )
 
-// Reader reads the ranges of one page. It is for one goroutine.
+// Reader reads the ranges of one page, or of the pages of a catch-up. It is for one goroutine.
 type Reader struct {
 	Planner    Planner
 	PieceBytes uint64 // maximum size of a piece; cold blocks are read whole
-	Ahead      bool   // plans are cheap enough for prefetching
 	Records    bool   // pieces say where records end
 
-	nextPrefetch uint64 // position at which to prefetch again
-	window       uint64 // bytes that are expected to have maxEnds records; 0 while that is a whole piece
+	ahead  readAhead
+	window uint64 // bytes that are expected to have maxEnds records; 0 while that is a whole piece
 }
 
 // Piece reads the first piece of a range, with at least one byte. The caller releases it.
 func (r *Reader) Piece(ctx context.Context, of Range) (store.Piece, error) {
+	r.ahead.begin(of.From)
 	part := of
 	part.Records = r.Records
 	part.To = min(of.To, of.From+cmp.Or(r.window, r.PieceBytes))
@@ -52,7 +52,7 @@ func (r *Reader) Piece(ctx context.Context, of Range) (store.Piece, error) {
 	if err == nil {
 		limitRecords(&result, of.From)
 		r.adapt(&result)
-		r.prefetch(ctx, of)
+		r.ahead.end = of.From + result.Size()
 	}
 	return result, err
 }
@@ -114,6 +114,10 @@ func (p *piece) read(ctx context.Context, r *Range) error {
 	}
 	defer plan.release()
 	for spans := plan.Spans; len(spans) > 0 && err == nil && !p.full; {
+		ctx := ctx
+		if spans[0].Cold != nil {
+			ctx = p.reader.reach(ctx, &spans[0])
+		}
 		if n := leadingSmall(spans); n > 1 {
 			err, spans = p.small(ctx, *r, plan.Objects, spans[:n]), spans[n:]
 		} else {
@@ -134,8 +138,8 @@ func leadingSmall(spans []stream.Span) (n int) {
 	return n
 }
 
-// small reads small cold spans in parallel. A piece can have hundreds of them, each in another object, and prefetch
-// only helps later pieces.
+// small reads small cold spans in parallel. A piece can have hundreds of them, each in another object, and a store
+// without a cache, such as the disks of other nodes, has no read-ahead.
 func (p *piece) small(ctx context.Context, r Range, objects Objects, spans []stream.Span) error {
 	parts, errs := make([]piece, len(spans)), make([]error, len(spans))
 	var reads sync.WaitGroup
@@ -222,7 +226,7 @@ type Range struct {
 
 	Ends    bool // return the ends of the records in memory; their data is not needed
 	Records bool // like Ends, but with the data
-	Ahead   bool // only for prefetching: the plan may omit what needs a remote request
+	Ahead   bool // only for read-ahead: the plan may omit what is not in cold objects, and waits for no leader
 	Again   bool // a retry: the previous plan may have been stale
 }
 
@@ -247,8 +251,6 @@ type Objects interface {
 	ReadSpan(ctx context.Context, at stream.Cold, length int) (*cold.Bytes, error)
 	// RecordEnds returns the offsets within (from, to] at which records of a stream end.
 	RecordEnds(ctx context.Context, at stream.Cold, name stream.Name, from, to uint64) (iter.Seq[uint64], error)
-	// Ahead hints that length bytes at a location will be read soon. It does not wait.
-	Ahead(ctx context.Context, at stream.Cold, length uint64)
 	// Release unpins the objects, which may then be deleted.
 	Release()
 }
@@ -309,39 +311,4 @@ func New(ctx context.Context, first *stream.Plan, r store.ReadRequest, rest func
 		source.Close()
 	}
 	return page, err
-}
-
-const (
-	// prefetchBytes is how far a reader prefetches.
-	prefetchBytes = 16 << 20
-	// prefetchSpans is how many spans it prefetches at a time.
-	prefetchSpans = 16
-)
-
-// prefetch hints to the object store which objects will be read next, and does so again once about half of them have been read.
-func (r *Reader) prefetch(ctx context.Context, of Range) {
-	if !r.Ahead || of.From < r.nextPrefetch {
-		return
-	}
-	r.nextPrefetch = of.From + prefetchBytes/2
-	all := of.To
-	of.Ahead, of.To = true, min(all, of.From+prefetchBytes)
-	plan, err := r.Planner.Plan(ctx, of)
-	if err != nil {
-		return // the next read reports the error
-	}
-	defer plan.release()
-	if len(plan.Spans) < 2 {
-		return
-	}
-	spans := plan.Spans[1:min(len(plan.Spans), 1+prefetchSpans)]
-	if last := spans[len(spans)-1]; len(spans) > 1 && last.To == of.To && of.To < all {
-		spans = spans[:len(spans)-1] // the last span may be truncated, so leave it to the next call
-	}
-	for _, s := range spans {
-		if s.Cold != nil {
-			plan.Objects.Ahead(ctx, *s.Cold, s.To-s.From)
-		}
-	}
-	r.nextPrefetch = spans[len(spans)/2].From
 }
