@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"ursula/core/base/buffer"
 	"ursula/core/store"
 	"ursula/core/stream"
 )
@@ -56,6 +57,7 @@ type bootstrapHandler struct {
 	responses    *memory
 	pieceBytes   int64
 	uncompressed bool
+	buffers      *buffer.Pool
 	advisor      *resumeAdvisor
 	ids          identities
 	errs         errorWriter
@@ -161,9 +163,9 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap, wantsGzip bool) error {
 	head := w.Header()
 	compress := wantsGzip && !h.uncompressed && b.isCompressible()
-	parts := newMultipartWriter(w, r, &b.mem, int(b.buffer()), compress)
+	parts := newMultipartWriter(w, r, &b.mem, h.buffers, int(b.buffer()), compress)
 	defer parts.client.finish(&b.mem)
-	setContentType(head, "multipart/mixed; boundary="+parts.Boundary())
+	setContentType(head, "multipart/mixed; boundary="+parts.boundary)
 	if compress {
 		setContentType(head, "application/gzip")
 	}
@@ -188,14 +190,20 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	if b.snapshot != nil {
 		contentType = b.snapshot.Info.ContentType
 	}
-	p.begin(contentType)
+	p.describe(contentType, "")
+	p.beginFirst()
 	if b.snapshot != nil {
-		if err := p.page(r, b.snapshot, func(piece *store.Piece) { p.write(piece.Parts) }); err != nil {
+		err := p.page(r, b.snapshot, func(piece *store.Piece) {
+			for _, part := range piece.Parts {
+				p.write(part)
+			}
+		})
+		if err != nil {
 			return err
 		}
 	}
 	p.end()
-	p.contentType = b.updates.Info.ContentType
+	p.describe(b.updates.Info.ContentType, "")
 	at, offsets := b.updates.From, newOffsetAdder(b.updates)
 	err := p.page(r, b.updates, func(piece *store.Piece) {
 		switch {
@@ -214,7 +222,6 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 	if err != nil {
 		return err
 	}
-	p.end()
 	return p.close()
 }
 

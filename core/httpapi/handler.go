@@ -117,7 +117,7 @@ func New(opts Options) *Handler {
 	}
 	bootstraps := &bootstrapHandler{
 		auth: auth, present: o.Present, responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed,
-		advisor: advisor, ids: ids, errs: errs,
+		buffers: buffers, advisor: advisor, ids: ids, errs: errs,
 	}
 	h.parts = map[string]func(http.ResponseWriter, *http.Request, target) error{
 		partBatch:       h.appends.appendBatch,

@@ -1,10 +1,6 @@
 package httpapi
 
-import (
-	"bytes"
-
-	"ursula/core/stream"
-)
+import "ursula/core/stream"
 
 // lines converts stored JSON messages to NDJSON, piece by piece.
 type lines struct {
@@ -28,7 +24,17 @@ func (l *lines) add(parts [][]byte) [][]byte {
 }
 
 func (l *lines) convert(stored []byte) {
-	certain := bytes.TrimSuffix(bytes.TrimSuffix(stored, []byte{','}), []byte{' '})
+	certain := withoutSeparator(stored)
 	l.out = stream.AppendLines(l.out, certain)
 	l.held = append(l.held[:0], stored[len(certain):]...)
+}
+
+// withoutSeparator cuts from stored JSON what would be the separator after a message if a line feed followed.
+func withoutSeparator(stored []byte) []byte {
+	for _, last := range [...]byte{',', ' '} {
+		if n := len(stored) - 1; n >= 0 && stored[n] == last {
+			stored = stored[:n]
+		}
+	}
+	return stored
 }

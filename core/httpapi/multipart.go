@@ -1,15 +1,14 @@
 package httpapi
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/rand"
 	"io"
-	"mime/multipart"
 	"net/http"
-	"net/textproto"
 
+	"ursula/core/base/buffer"
 	"ursula/core/store"
+	"ursula/core/stream"
 )
 
 const (
@@ -23,60 +22,85 @@ const (
 )
 
 // multipartWriter writes messages to a client, each as a part of a multipart response. After an error it writes nothing more.
+//
+// It writes the same bytes as mime/multipart, which formats a header and allocates for every part.
 type multipartWriter struct {
-	*multipart.Writer
-	out         *bufio.Writer
-	zip         *compressingWriter // the destination of out; nil if the response is not compressed
-	client      writeDeadline
-	contentType string    // the Content-Type of the parts that write begins
-	part        io.Writer // the current message; nil between messages
-	lines       lines
-	err         error
+	boundary string
+	to       io.Writer
+	zip      *compressingWriter // the same as to; nil if the response is not compressed
+	client   writeDeadline
+	buffers  *buffer.Pool
+	out      []byte // not yet written
+	size     int    // the length at which out is written
+	header   []byte // the delimiter and the header of the next part
+	open     bool   // a part has begun and not ended
+	held     []byte // the end of the JSON so far, if it may begin the separator after a message
+	err      error
 }
 
-func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffer int, compress bool) *multipartWriter {
+func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation, buffers *buffer.Pool, size int, compress bool) *multipartWriter {
 	to := newSender(w, r, mem)
-	p := &multipartWriter{out: bufio.NewWriterSize(&to, buffer), client: to.client}
+	// The boundary is repeated for every message, so it is less than half as long as that of mime/multipart.
+	p := &multipartWriter{boundary: rand.Text(), to: &to, client: to.client, buffers: buffers, out: buffers.Get(size), size: size}
 	if compress {
 		p.zip = &compressingWriter{newCompressor(), &to}
-		p.out.Reset(p.zip)
+		p.to = p.zip
 	}
-	p.Writer = multipart.NewWriter(p.out)
-	// The boundary is repeated for every message, so use a random one that is less than half as long as the default.
-	p.err = p.SetBoundary(rand.Text())
 	return p
 }
 
-func (p *multipartWriter) begin(contentType string) {
-	if p.err == nil {
-		p.part, p.err = p.CreatePart(textproto.MIMEHeader{"Content-Type": {safeContentType(contentType)}})
-	}
+// describe sets the Content-Type of the following parts. more has further header lines, each with its line break.
+func (p *multipartWriter) describe(contentType, more string) {
+	p.header = []byte("\r\n--" + p.boundary + "\r\nContent-Type: " + safeContentType(contentType) + "\r\n" + more + "\r\n")
+}
+
+// beginFirst begins the first part, even if it stays empty. Its delimiter has no line break before it.
+func (p *multipartWriter) beginFirst() {
+	p.put(p.header[len("\r\n"):])
+	p.open = true
 }
 
 // write adds bytes to the current part of the multipart response. If no part is open, it begins a new one.
-func (p *multipartWriter) write(parts [][]byte) {
-	for _, part := range parts {
-		if p.part == nil {
-			p.begin(p.contentType)
+func (p *multipartWriter) write(data []byte) {
+	if !p.open && len(data) > 0 {
+		p.put(p.header)
+		p.open = true
+	}
+	p.put(data)
+}
+
+// end ends the current part.
+func (p *multipartWriter) end() { p.open = false }
+
+// put sends data through the buffer. It does not copy what would overflow an empty buffer.
+func (p *multipartWriter) put(data []byte) {
+	for len(data) > p.size-len(p.out) {
+		if len(p.out) == 0 {
+			p.send(data)
+			return
 		}
-		if p.err == nil {
-			_, p.err = p.part.Write(part)
-		}
+		room := p.size - len(p.out)
+		p.send(append(p.out, data[:room]...))
+		p.out, data = p.out[:0], data[room:]
+	}
+	p.out = append(p.out, data...)
+}
+
+func (p *multipartWriter) send(data []byte) {
+	if p.err == nil {
+		_, p.err = p.to.Write(data)
 	}
 }
 
-// end ends the current message.
-func (p *multipartWriter) end() { p.part = nil }
-
+// close ends the response. Nothing may be written after it.
 func (p *multipartWriter) close() error {
-	if p.err == nil {
-		p.err = p.Close()
-	}
-	if p.err == nil {
-		p.err = p.out.Flush()
-	}
+	p.put([]byte("\r\n--" + p.boundary + "--\r\n"))
+	p.send(p.out)
 	if p.err == nil && p.zip != nil {
 		p.err = p.zip.Close()
+	}
+	if p.err == nil { // after a failed write, HTTP/2 may still read the buffer
+		p.buffers.Put(p.out)
 	}
 	return p.err
 }
@@ -92,7 +116,7 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 			if ended {
 				size, ends = ends[0]-at, ends[1:]
 			}
-			p.write([][]byte{part[:size]})
+			p.write(part[:size])
 			part, at = part[size:], at+size
 			if ended {
 				p.end()
@@ -103,14 +127,22 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 
 // json writes stored JSON to the multipart response. Each message becomes one part of the response, without its separator.
 func (p *multipartWriter) json(stored [][]byte) {
-	for text := p.lines.add(stored)[0]; len(text) > 0; {
-		message, rest, ended := bytes.Cut(text, []byte{'\n'})
-		if len(message) > 0 {
-			p.write([][]byte{message})
-		}
-		text = rest
-		if ended {
-			p.end()
+	for _, part := range stored {
+		for len(part) > 0 {
+			line, rest, ended := bytes.Cut(part, []byte{'\n'})
+			if len(p.held) > 0 && len(line) < stream.SeparatorBytes {
+				line = append(p.held, line...)
+			} else {
+				p.write(p.held)
+			}
+			message := withoutSeparator(line)
+			p.write(message)
+			part, p.held = rest, p.held[:0]
+			if ended {
+				p.end()
+			} else {
+				p.held = append(p.held, line[len(message):]...)
+			}
 		}
 	}
 }
