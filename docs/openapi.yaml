@@ -579,6 +579,10 @@ paths:
           in: query
           description: Lets the server send the multipart body as a gzip file. The first line in it has the boundary.
           schema: { type: string, enum: [gzip] }
+        - name: bootstrap_messages
+          in: query
+          description: "Puts all messages of a JSON stream into the second part, one on each line. That part has the header `Stream-Messages: lines`."
+          schema: { type: string, enum: [lines] }
       responses: &bootstrapStreamResponses
         "200":
           description: The first part is the snapshot, or empty. Each other part is a message. Follow the stream from `Stream-Next-Offset`.

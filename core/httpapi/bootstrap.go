@@ -69,7 +69,7 @@ func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 		return notAllowed(w, "GET, OPTIONS")
 	}
 	return h.auth.grantedRead(w, r, &t, func(w http.ResponseWriter) error {
-		wantsGzip, err := asksForGzipFile(r.URL.Query())
+		form, err := parseBootstrapForm(r.URL.Query())
 		if err != nil {
 			return err
 		}
@@ -79,17 +79,35 @@ func (h *bootstrapHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 			return err
 		}
 		defer b.release()
-		return h.writeBootstrap(w, r, b, wantsGzip)
+		return h.writeBootstrap(w, r, b, form)
 	})
 }
 
-// formatParameter requests the bootstrap response as application/gzip. Proxies may decode a Content-Encoding, but leave this intact.
-const formatParameter = "bootstrap_format"
+// The parameters that select a bootstrapForm.
+const (
+	formatParameter   = "bootstrap_format"
+	messagesParameter = "bootstrap_messages"
+)
 
-func asksForGzipFile(query url.Values) (bool, error) {
-	format, given := query.Get(formatParameter), query.Has(formatParameter)
-	if given && format != "gzip" {
-		return false, fmt.Errorf("%w: %s is %.40q, want gzip", errParameter, formatParameter, format)
+// bootstrapForm is how a client wants a bootstrap to be encoded.
+type bootstrapForm struct {
+	gzip  bool // as application/gzip: proxies may decode a Content-Encoding, but leave this intact
+	lines bool // with JSON messages as the lines of one part
+}
+
+// parseBootstrapForm reads two parameters. Earlier releases ignore an unknown parameter but refuse
+// an unknown value, so a client can ask any server for both.
+func parseBootstrapForm(query url.Values) (bootstrapForm, error) {
+	gzip, formatErr := hasOption(query, formatParameter, "gzip")
+	lines, messagesErr := hasOption(query, messagesParameter, "lines")
+	return bootstrapForm{gzip, lines}, cmp.Or(formatErr, messagesErr)
+}
+
+// hasOption reports whether a query has a parameter that can have only one value.
+func hasOption(query url.Values, name, want string) (bool, error) {
+	value, given := query.Get(name), query.Has(name)
+	if given && value != want {
+		return false, fmt.Errorf("%w: %s is %.40q, want %s", errParameter, name, value, want)
 	}
 	return given, nil
 }
@@ -160,9 +178,9 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 
 // writeBootstrap sends the snapshot and the messages after it as a multipart response. It streams both, so it holds at
 // most two pieces in memory, however long the stream is.
-func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap, wantsGzip bool) error {
+func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request, b *bootstrap, form bootstrapForm) error {
 	head := w.Header()
-	compress := wantsGzip && !h.uncompressed && b.isCompressible()
+	compress := form.gzip && !h.uncompressed && b.isCompressible()
 	parts := newMultipartWriter(w, r, &b.mem, h.buffers, int(b.buffer()), compress)
 	defer parts.client.finish(&b.mem)
 	setContentType(head, "multipart/mixed; boundary="+parts.boundary)
@@ -177,15 +195,15 @@ func (h *bootstrapHandler) writeBootstrap(w http.ResponseWriter, r *http.Request
 	head[hSnapshotOffset] = []string{"-1"}
 	setSnapshot(head, &b.info)
 	w.WriteHeader(http.StatusOK)
-	if err := parts.bootstrap(r, b); err != nil {
+	if err := parts.bootstrap(r, b, form.lines); err != nil {
 		h.errs.abort(r, err)
 	}
 	return nil
 }
 
 // bootstrap writes the multipart body: first the snapshot, or an empty part if there is none, and then one part for
-// each message.
-func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
+// each message. With asLines, all JSON messages share one part.
+func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap, asLines bool) error {
 	contentType := stream.DefaultContentType
 	if b.snapshot != nil {
 		contentType = b.snapshot.Info.ContentType
@@ -203,7 +221,11 @@ func (p *multipartWriter) bootstrap(r *http.Request, b *bootstrap) error {
 		}
 	}
 	p.end()
-	p.describe(b.updates.Info.ContentType, "")
+	if asLines && b.updates.Info.JSON {
+		p.describeLines()
+	} else {
+		p.describe(b.updates.Info.ContentType, "")
+	}
 	at, offsets := b.updates.From, newOffsetAdder(b.updates)
 	err := p.page(r, b.updates, func(piece *store.Piece) {
 		switch {

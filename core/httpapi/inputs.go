@@ -109,6 +109,7 @@ var knownParameters = [...]input{
 	{"prefix", lists | followPrefix, 0, onList},
 	{"after", lists | getBootstrap, 0, onList + " that is not live, or on a bootstrap"},
 	{formatParameter, getBootstrap, 0, "it belongs on a bootstrap"},
+	{messagesParameter, getBootstrap, 0, "it belongs on a bootstrap"},
 	{"limit", lists, 0, onList + "; reads have max_bytes and max_records"},
 	{"attrs", getStreams | followPrefix, 0, onList + " of streams, also a live one of a prefix"},
 	{awarenessParameter, streamReads | streamWrites, 0, "it belongs on the URL of a stream; an entry of a list has a member for it"},

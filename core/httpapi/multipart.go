@@ -34,6 +34,7 @@ type multipartWriter struct {
 	size     int    // the length at which out is written
 	header   []byte // the delimiter and the header of the next part
 	open     bool   // a part has begun and not ended
+	asLines  bool   // JSON messages are the lines of one part
 	held     []byte // the end of the JSON so far, if it may begin the separator after a message
 	err      error
 }
@@ -52,6 +53,13 @@ func newMultipartWriter(w http.ResponseWriter, r *http.Request, mem *reservation
 // describe sets the Content-Type of the following parts. more has further header lines, each with its line break.
 func (p *multipartWriter) describe(contentType, more string) {
 	p.header = []byte("\r\n--" + p.boundary + "\r\nContent-Type: " + safeContentType(contentType) + "\r\n" + more + "\r\n")
+}
+
+// describeLines makes the following JSON messages the lines of one part. A header of its own tells
+// that part from a message of a stream whose content type is NDJSON.
+func (p *multipartWriter) describeLines() {
+	p.describe(typeLines, "Stream-Messages: lines\r\n")
+	p.asLines = true
 }
 
 // beginFirst begins the first part, even if it stays empty. Its delimiter has no line break before it.
@@ -125,11 +133,13 @@ func (p *multipartWriter) binary(piece *store.Piece, at uint64) {
 	}
 }
 
-// json writes stored JSON to the multipart response. Each message becomes one part of the response, without its separator.
+// json writes stored JSON to the multipart response. Each message becomes one part of the response, or
+// one line of a part, without its separator.
 func (p *multipartWriter) json(stored [][]byte) {
+	lineFeed := []byte{'\n'}
 	for _, part := range stored {
 		for len(part) > 0 {
-			line, rest, ended := bytes.Cut(part, []byte{'\n'})
+			line, rest, ended := bytes.Cut(part, lineFeed)
 			if len(p.held) > 0 && len(line) < stream.SeparatorBytes {
 				line = append(p.held, line...)
 			} else {
@@ -137,12 +147,16 @@ func (p *multipartWriter) json(stored [][]byte) {
 			}
 			message := withoutSeparator(line)
 			p.write(message)
-			part, p.held = rest, p.held[:0]
-			if ended {
-				p.end()
-			} else {
+			p.held = p.held[:0]
+			switch {
+			case !ended:
 				p.held = append(p.held, line[len(message):]...)
+			case p.asLines:
+				p.put(lineFeed)
+			default:
+				p.end()
 			}
+			part = rest
 		}
 	}
 }

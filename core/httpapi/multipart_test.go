@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/textproto"
+	"slices"
 	"strings"
 	"testing"
 
@@ -39,6 +40,33 @@ func TestBootstrapHasTheBytesOfTheStandardWriter(t *testing.T) {
 		if r.body != want.String() {
 			t.Errorf("pieces of %d: got %.600q, want %.600q", piece, r.body, want.String())
 		}
+	}
+}
+
+func TestBootstrapWithMessagesAsLines(t *testing.T) {
+	const asked, empty = "?bootstrap_messages=lines", stream.DefaultContentType + " "
+	for piece := range uint64(6) {
+		s := serve(t, nil)
+		s.store.Piece = piece + 1
+		first := s.create("json", "application/json", `[{"a":[1,2]}, "x ,"]`).header.Get("Stream-Next-Offset")
+		last := s.do("POST", "json", "7", "Content-Type", "application/json").header.Get("Stream-Next-Offset")
+		check := func(name string, marks int, want ...string) {
+			t.Helper()
+			r := s.do("GET", "__ds/bootstrap/"+name+asked, "")
+			if got := s.partsOf(r); !slices.Equal(got, want) || strings.Count(r.body, "\r\nStream-Messages: lines\r\n") != marks {
+				t.Errorf("pieces of %d: %q, want %q with %d marks", piece+1, r.body, want, marks)
+			}
+		}
+		check("json", 1, empty, typeLines+" {\"a\":[1,2]}\n\"x ,\"\n7\n")
+		s.expect(s.do("PUT", below("snapshot", "json", first), "a", "Content-Type", "text/x"), http.StatusNoContent)
+		check("json", 1, "text/x a", typeLines+" 7\n")
+		s.expect(s.do("PUT", below("snapshot", "json", last), "b", "Content-Type", "text/x"), http.StatusNoContent)
+		check("json", 0, "text/x b")
+
+		s.create("other", typeLines, "1\n")
+		s.push("other", typeLines, "2\n", false)
+		check("other", 0, empty, typeLines+" 1\n", typeLines+" 2\n")
+		s.expect(s.do("GET", "__ds/bootstrap/json?bootstrap_messages=array", ""), http.StatusBadRequest)
 	}
 }
 
