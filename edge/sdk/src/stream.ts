@@ -1,7 +1,7 @@
 import type { BackoffOptions, DurableStream } from "@durable-streams/client";
 import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { fetchBootstrap } from "./bootstrap.js";
-import { concat, decodeText, toBytes } from "./bytes.js";
+import { concat, toBytes } from "./bytes.js";
 import { interruptible } from "./cancel.js";
 import { Client } from "./client.js";
 import { type Cancel, type Connection, type ConnectionOptions, header } from "./connection.js";
@@ -11,6 +11,7 @@ import { type Batch, readBatch, streamBatches } from "./live.js";
 import { binary, isJson, json } from "./media.js";
 import { isCreated, statusIs } from "./proofs.js";
 import { extensionUrl, locate, type Place, withQuery } from "./urls.js";
+import { Scope } from "./wait.js";
 
 /** An application's state after all messages before an offset. */
 export interface Snapshot {
@@ -228,13 +229,11 @@ export class Stream<T = unknown> {
 
   /** Reads the snapshot and everything after it in one request. `parts` are the appends of a stream that is not JSON. */
   async bootstrap({ signal }: Cancel = {}): Promise<Bootstrap<T>> {
-    const [response, [first, ...rest]] = await fetchBootstrap(this.#connection, extensionUrl(this.place, "bootstrap"), signal);
+    const [response, { first, messages, parts }] = await fetchBootstrap(this.#connection, extensionUrl(this.place, "bootstrap"), signal);
     const at = header(response, "Stream-Snapshot-Offset");
-    const hasMessages = isJson(rest[0]?.contentType ?? "");
-    const parts = hasMessages ? [] : rest.map((part) => part.data);
     return {
       snapshot: first && at !== "-1" ? { ...first, offset: at, digest: header(response, "Stream-Snapshot-Digest") } : undefined,
-      messages: hasMessages ? rest.map((part) => JSON.parse(decodeText(part.data)) as T) : [],
+      messages: messages as T[],
       parts,
       truncated: at === "-1" && !isStart(header(response, "Stream-Retained-Offset")),
       retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
@@ -259,9 +258,7 @@ export class Stream<T = unknown> {
     for (;;) {
       let following = false;
       try {
-        // The refusal of a HEAD has no code, so the bootstrap gets to report it.
-        const head = await this.head({ signal }).catch(unlessStatus(400, 401, 403, 404, 410));
-        const start = await this.#start(head, compacted, signal);
+        const [head, start] = await this.#begin(compacted, signal);
         yield { ...start, reset: true };
         if (start.closed) return;
         const { contentType } = head && head.createdAt === start.createdAt ? head : await this.head({ signal });
@@ -276,12 +273,31 @@ export class Stream<T = unknown> {
     }
   }
 
-  /** Returns the first batch of `open`. A bootstrap has only the written messages, and so lacks the rows before a trim. */
-  async #start(head: Head | undefined, compacted: boolean, signal?: AbortSignal): Promise<Bootstrap<T>> {
-    const wanted = head && (compacted || (head.snapshotOffset === undefined && !isStart(head.retainedOffset ?? "0_")));
-    const fold = wanted ? await this.#fold(head, signal) : undefined;
-    if (fold) return fold;
-    const start = await this.bootstrap({ signal });
+  /** Returns the stream's HEAD and the first batch of `open`. Few streams begin with a fold, so the bootstrap does not wait for the HEAD. */
+  async #begin(compacted: boolean, signal: AbortSignal): Promise<[Head | undefined, Bootstrap<T>]> {
+    const scope = new Scope(signal);
+    try {
+      // The refusal of a HEAD has no code, so the bootstrap gets to report it.
+      const asked = this.head({ signal }).catch(unlessStatus(400, 401, 403, 404, 410));
+      const early = compacted ? undefined : this.bootstrap({ signal: scope.signal });
+      early?.catch(() => undefined); // it may never be awaited
+      const head = await asked;
+      if (head?.compactedOffset !== undefined && (compacted || (head.snapshotOffset === undefined && !isStart(head.retainedOffset ?? "0_")))) {
+        scope.abort();
+        return [head, (await this.#fold(head, signal)) ?? (await this.#start(head, signal))];
+      }
+      const start = await early;
+      // The bootstrap may be older than the HEAD, and lack the snapshot that makes the fold unnecessary.
+      const outdated = start?.truncated && head?.compactedOffset !== undefined && head.snapshotOffset !== undefined;
+      return [head, await this.#start(head, signal, outdated ? undefined : start)];
+    } finally {
+      scope.abort();
+    }
+  }
+
+  /** Returns the bootstrap, or else the fold. A bootstrap has only the written messages, and so lacks the rows before a trim. */
+  async #start(head: Head | undefined, signal: AbortSignal, loaded?: Bootstrap<T>): Promise<Bootstrap<T>> {
+    const start = loaded ?? (await this.bootstrap({ signal }));
     const overtaken = start.truncated && start.retainedOffset !== head?.retainedOffset; // by a trim after the HEAD
     return (overtaken ? await this.#fold(await this.head({ signal }), signal) : undefined) ?? start;
   }

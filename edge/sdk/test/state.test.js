@@ -46,13 +46,18 @@ test("after retention has trimmed up to the fold, open and follow still give eve
   for (const batches of [opened, listed]) assert.deepEqual(rowsOf(batches), { old: 0, busy: 2, new: 9 });
   assert.deepEqual([opened[0].reset, opened[0].truncated], [true, false]);
   assert.ok((await stream.head()).compactedOffset > start);
-  for (const compacted of [false, true]) assert.deepEqual((await openFirst(bucket, { compacted })).reads, ["?offset=-1"]);
+  for (const compacted of [false, true]) assert.deepEqual((await openFirst(bucket, { compacted }, true)).reads, ["?offset=-1"]);
 });
 
-// Returns the first event of `open`, and the last path segment or the query of each GET before it.
-async function openFirst({ name }, options) {
-  const reads = [];
-  const spy = (url, init) => (init.method === "HEAD" || reads.push(new URL(url).search || String(url).split("/").at(-1)), fetch(url, init));
+// Returns the first event of `open`, and the last path segment or the query of each GET before it. With `unneeded`, a
+// bootstrap gets no answer, and must have been cancelled by the next GET.
+async function openFirst({ name }, options, unneeded = false) {
+  const [reads, held] = [[], []];
+  const spy = (url, init) => {
+    if (unneeded && String(url).includes("bootstrap")) return new Promise(() => held.push(init.signal));
+    if (init.method !== "HEAD") reads.push(held.every(({ aborted }) => aborted) ? new URL(url).search || String(url).split("/").at(-1) : "too early");
+    return fetch(url, init);
+  };
   for await (const event of new Bucket(server, { bucket: name, token, fetch: spy }).stream("rows").open(options)) return { ...event, reads };
 }
 
@@ -65,7 +70,7 @@ test("open with compacted starts from the fold, and plain open from the history"
   await until(async () => (await stream.head()).compactedOffset);
   const [folded, plain] = [await openFirst(bucket, { compacted: true }), await openFirst(bucket)];
   assert.deepEqual([folded.reset, folded.truncated, folded.messages.length, folded.reads], [true, false, 2, ["?offset=-1"]]);
-  assert.deepEqual([plain.messages.length, plain.reads, plain.offset], [1001, ["?bootstrap_format=gzip"], folded.offset]);
+  assert.deepEqual([plain.messages.length, plain.reads, plain.offset], [1001, ["?bootstrap_format=gzip&bootstrap_messages=lines"], folded.offset]);
   const opened = collect(t, (cancel) => stream.open({ ...cancel, compacted: true }));
   await until(() => opened.length > 0);
   const last = await write(["new", 1]);
