@@ -1,10 +1,14 @@
 package sim
 
 import (
+	"bytes"
 	"context"
+	"encoding/base64"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -128,4 +132,96 @@ func TestAnEdgeLoadsTheManifestOnlyForItsReaders(t *testing.T) {
 		time.Sleep(time.Minute)
 		expectRequests("after the last read", 0)
 	})
+}
+
+// writeChat writes a chat whose turns are in different objects, each after the bytes of another
+// stream. It returns the chat's name and content. With forks, each turn is a fork of the last.
+func (s *scene) writeChat(turns int, forks bool) (name string, content []byte) {
+	ctx, node, random := context.Background(), s.client(s.Nodes()[0]), rand.NewChaCha8([32]byte{})
+	text := func(size int) []byte {
+		data := make([]byte, size/4*3)
+		_, _ = random.Read(data)
+		return base64.StdEncoding.AppendEncode(nil, data)
+	}
+	s.succeed(node.Create(ctx, "another", nil))
+	name = "chat"
+	next := s.succeed(node.Create(ctx, name, nil)).Next()
+	for i := range turns {
+		turn := text(4000)
+		if content = append(content, turn...); forks {
+			fields := wire.ForkOf(name, next, 0)
+			name = fmt.Sprint("fork", i)
+			next = s.succeed(node.Create(ctx, name, turn, fields...)).Next()
+		} else {
+			s.succeed(node.Append(ctx, name, turn))
+		}
+		s.succeed(node.Append(ctx, "another", text(400_000)))
+		time.Sleep(time.Second)
+	}
+	return name, content
+}
+
+// readChat reads a stream to its tail.
+func (s *scene) readChat(c *wire.Client, how, name string) (content []byte) {
+	if how == "GET" {
+		return s.succeed(c.ReadAll(context.Background(), name)).Body
+	}
+	tail, err := c.Follow(context.Background(), name, "-1")
+	s.must(err)
+	defer tail.Close()
+	for {
+		batch, err := tail.Next()
+		s.must(err)
+		if content = append(content, batch.Data...); batch.UpToDate {
+			return content
+		}
+	}
+}
+
+func TestAnEdgeRequestsTheObjectsOfAChatTogether(t *testing.T) {
+	for _, chat := range []struct {
+		turns int
+		forks bool
+	}{{11, false}, {48, false}, {11, true}} {
+		t.Run(fmt.Sprintf("%d turns, forks %v", chat.turns, chat.forks), func(t *testing.T) {
+			p := edgeScenePlan()
+			p.Config.Groups, p.Config.Hot.FlushAt, p.Config.Cold.Interval = 1, 0.05, time.Hour
+			play(t, p, func(s *scene) {
+				const wave, most = 300 * time.Millisecond, 6
+				name, want := s.writeChat(chat.turns, chat.forks)
+				for _, n := range s.Nodes() { // so that no node has the chat in memory
+					n.Stop()
+				}
+				edge := s.Edges()[0]
+				var mu sync.Mutex
+				objects := make(map[string]bool)
+				defer s.AddStoreFault(func(r StoreRequest) (f StoreFault) {
+					mu.Lock()
+					defer mu.Unlock()
+					if r.Server == edge {
+						objects[r.Key], f.Delay = true, wave
+					} else if !r.Write && strings.HasSuffix(r.Key, ".cold") {
+						f.Delay = time.Hour // or compaction would join the turns
+					}
+					return f
+				})()
+				for _, how := range []string{"GET", "SSE"} {
+					edge.Kill()
+					s.must(s.Start(context.Background()))
+					time.Sleep(untilTrusted)
+					began := time.Now()
+					got := s.readChat(s.client(edge), how, name)
+					waves := time.Since(began) / wave
+					mu.Lock()
+					asked := len(objects)
+					clear(objects)
+					mu.Unlock()
+					s.Logf("%s: %d objects in %d waves", how, asked, waves)
+					if !bytes.Equal(got, want) || asked < chat.turns || waves > most {
+						s.must(fmt.Errorf("%s: %d of %d bytes, from %d objects in %d waves", how, len(got), len(want), asked, waves))
+					}
+				}
+			})
+		})
+	}
 }
