@@ -14,8 +14,8 @@ import (
 	"ursula/core/stream"
 )
 
-// A range of an object that the reader has never seen is in the block cache before it is read. The block table and the
-// first bytes have requests of their own.
+// A range of an object that the reader has never seen is in the block cache before it is read. The
+// block table and the first bytes have requests of their own.
 func TestRangesAreReadAheadInBothVersions(t *testing.T) {
 	random := make([]byte, 2<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)

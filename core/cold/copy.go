@@ -75,17 +75,19 @@ func IsLost(err error) bool {
 	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
 
-// parallelObjects is how many objects a compaction reads at a time. It mostly waits for small responses, one for each run of pieces.
+// parallelObjects is how many objects a compaction reads at a time. It mostly waits for small
+// responses, one for each run of pieces.
 const parallelObjects = 8
 
-// copier reads the ranges that a compaction moves. It holds all their bytes in memory, plus buffers for requests to the object
-// store, which together are no larger than the largest request.
+// copier reads the ranges that a compaction moves. It holds all their bytes in memory, plus buffers
+// for requests to the object store, which together are no larger than the largest request.
 type copier struct {
 	source
 	sizes  map[uint64]int64 // stored size of each source object
 	blocks *coldobject.Reader
 
-	// A goroutine holds turn except while it waits for the store or for memory. So the copy uses one processor, as its pace assumes.
+	// A goroutine holds turn except while it waits for the store or for memory. So the copy uses
+	// one processor, as its pace assumes.
 	turn     iolock.Mutex
 	buffered int        // bytes of the buffers in use
 	freed    *sync.Cond // of turn

@@ -8,14 +8,15 @@ import (
 	"ursula/core/stream"
 )
 
-// ReadAhead loads the spans that one reader is going to read into the store's cache. It pins no object: if one is deleted
-// meanwhile, the reader's next plan does not name it.
+// ReadAhead loads the spans that one reader is going to read into the store's cache. It pins no
+// object: if one is deleted meanwhile, the reader's next plan does not name it.
 type ReadAhead struct {
 	objstore.ReadAhead
 	reader *Reader
 }
 
-// ReadAhead returns nil if the store has no cache. objstore.Copies explains paged. The caller closes the result.
+// ReadAhead returns nil if the store has no cache. objstore.Copies explains paged. The caller
+// closes the result.
 func (r *Reader) ReadAhead(paged bool) *ReadAhead {
 	if ahead := objstore.NewReadAhead(r.store, paged); ahead != nil {
 		return &ReadAhead{ahead, r}
@@ -23,7 +24,8 @@ func (r *Reader) ReadAhead(paged bool) *ReadAhead {
 	return nil
 }
 
-// WantSpans calls Want with the stored bytes of cold spans, and with the indexes of their objects if records is set.
+// WantSpans calls Want with the stored bytes of cold spans, and with the indexes of their objects
+// if records is set.
 func (a *ReadAhead) WantSpans(ctx context.Context, spans []stream.Span, records bool) {
 	blocks, parts := a.reader.blocks, make([]objstore.Part, 0, len(spans))
 	for i, s := range spans {
@@ -35,8 +37,9 @@ func (a *ReadAhead) WantSpans(ctx context.Context, spans []stream.Span, records 
 			}
 		}
 		part.Offset, part.Length, known = blocks.StoredRange(id, offset, length)
-		// A span in the first block needs no header: it is within the bytes that it would take uncompressed. That saves a request,
-		// but may fetch too much, so a reader does not begin with a large guess.
+		// A span in the first block needs no header: it is within the bytes that it would take
+		// uncompressed. That saves a request, but may fetch too much, so a reader does not begin
+		// with a large guess.
 		if !known && (offset >= coldobject.BlockSize || i == 0 && length > 2*coldobject.BlockSize) {
 			part.Offset, part.Length = 0, coldobject.HeadSize
 			part.Locate = func(head []byte) (int64, int64) {

@@ -13,7 +13,8 @@ import (
 	"ursula/core/stream"
 )
 
-// A node requests the objects of a stream together, whether it plans with a replica or through another node.
+// A node requests the objects of a stream together, whether it plans with a replica or through
+// another node.
 func TestAColdStreamIsRequestedAtOnce(t *testing.T) {
 	onTrio(t, scattered, func(t *testing.T, c *trio) {
 		name := inGroup(c.peers[0].Node, 1, "cold")

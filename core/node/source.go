@@ -35,7 +35,8 @@ func (r *reader) newSource(g *replica.Group, info stream.Info, history, records 
 		s.pinned = g
 		g.Pin(info.ID)
 	}
-	// With a sliding TTL, each piece needs a call, which renews it. Record ends in memory need one too.
+	// With a sliding TTL, each piece needs a call, which renews it. Record ends in memory need one
+	// too.
 	p.cache, p.cacheAll = make(planCache), g.Remote != nil && info.Expiry.TTL < 0 && !records
 	s.pages = page.Reader{Planner: p, PieceBytes: r.pieceBytes, Records: records}
 	return s
@@ -226,7 +227,8 @@ type cachedPlan struct {
 	at       time.Time
 }
 
-// plan returns a plan of a whole range, or none if not all of it is known to be cold. For read-ahead, a part suffices.
+// plan returns a plan of a whole range, or none if not all of it is known to be cold. For
+// read-ahead, a part suffices.
 func (k planCache) plan(ctx context.Context, p planner, g *replica.Group, r *page.Range) []stream.Span {
 	known := k[r.ID]
 	if known == nil || r.Again || r.From < known.from || r.From >= known.to || time.Since(known.at) > cachedPlanTTL {

@@ -7,15 +7,16 @@ type Copies interface {
 	Store
 	// Forget evicts an object from the cache.
 	Forget(key string)
-	// ReadAhead returns the read-ahead for a new reader, or nil if there is no cache. A paged reader stops before the end of its
-	// data, and may be followed by another that continues there.
+	// ReadAhead returns the read-ahead for a new reader, or nil if there is no cache. A paged
+	// reader stops before the end of its data, and may be followed by another that continues there.
 	ReadAhead(paged bool) ReadAhead
 }
 
 // ReadAhead loads what one reader is going to read into a cache. No method blocks.
 type ReadAhead interface {
-	// Want replaces the list of parts that the reader is going to read, in order, and takes ownership of it. The cache loads as
-	// many as its limits allow. The reader calls Want again as it advances, or else counts as stalled.
+	// Want replaces the list of parts that the reader is going to read, in order, and takes
+	// ownership of it. The cache loads as many as its limits allow. The reader calls Want again as
+	// it advances, or else counts as stalled.
 	Want(ctx context.Context, parts []Part)
 	// Attach returns the context for the reader's own reads.
 	Attach(ctx context.Context) context.Context
@@ -27,8 +28,8 @@ type ReadAhead interface {
 type Part struct {
 	Key            string
 	Offset, Length int64 // a negative Offset means that many bytes at the end of the object
-	// If Locate is set, the range is only a header, from which Locate computes the range that will be read. It must not block or
-	// use the store, and may be called on any goroutine.
+	// If Locate is set, the range is only a header, from which Locate computes the range that will
+	// be read. It must not block or use the store, and may be called on any goroutine.
 	Locate func(header []byte) (offset, length int64)
 }
 

@@ -163,8 +163,8 @@ func decodeEntry(d *stream.Decoder, data uint64) (e Entry, valid bool) {
 	return e, e.To <= stream.MaxOffset && e.Offset+length <= data && validEnds(e.From, e.To, e.ends)
 }
 
-// TailSize is how many bytes ReadIndex first reads from the end of an object. For most objects, these bytes include the
-// footer and the whole index, so no second read is needed.
+// TailSize is how many bytes ReadIndex first reads from the end of an object. For most objects,
+// these bytes include the footer and the whole index, so no second read is needed.
 const TailSize = 64 << 10
 
 // ReadIndex reads and verifies an object's index, given the object's stored size. Any error is a *CorruptionError,

@@ -64,9 +64,10 @@ func (r *Reader) Learn(id ID, head []byte) {
 	}
 }
 
-// StoredRange says which bytes of the stored object a Read of [offset, offset+length) will request, so that the caller can
-// prefetch them. The result may reach beyond the object's end. If the Reader has not cached the positions of
-// the object's blocks, ok is false, and the result is that for an uncompressed object.
+// StoredRange says which bytes of the stored object a Read of [offset, offset+length) will request,
+// so that the caller can prefetch them. The result may reach beyond the object's end. If the Reader
+// has not cached the positions of the object's blocks, ok is false, and the result is that for an
+// uncompressed object.
 func (r *Reader) StoredRange(id ID, offset, length uint64) (from, size int64, ok bool) {
 	l, known := r.layouts.Get(id)
 	from, size = l.storedRange(offset, length)

@@ -1,8 +1,9 @@
 // Package blockcache caches ranges of another store's objects in memory and on the local disk, to minimize requests to that store.
 //
-// Objects must be immutable, and keys must never be reused. An object is divided into chunks. One request loads a window
-// of adjacent chunks. Windows stay in memory, and their chunks are written to the disk in the background. A reader that
-// announces its ranges (ReadAhead) has them loaded concurrently. For other reads, windows grow with each sequential step.
+// Objects must be immutable, and keys must never be reused. An object is divided into chunks. One
+// request loads a window of adjacent chunks. Windows stay in memory, and their chunks are written
+// to the disk in the background. A reader that announces its ranges (ReadAhead) has them loaded
+// concurrently. For other reads, windows grow with each sequential step.
 //
 // Invariants:
 //   - readers of the same chunk share a request, which is canceled when the last of them gives up;

@@ -10,8 +10,9 @@ import (
 	"ursula/core/objstore"
 )
 
-// A reader's allowance is how much memory it may hold ahead of its position. It grows by twice what the reader consumes, and
-// halves in each halfLife, so it settles at what the reader consumes in about six seconds.
+// A reader's allowance is how much memory it may hold ahead of its position. It grows by twice what
+// the reader consumes, and halves in each halfLife, so it settles at what the reader consumes in
+// about six seconds.
 const (
 	firstAllowance = 24 << 20 // two flushed objects, or the small ranges of about 64
 	minAllowance   = 4 * chunkBytes
@@ -24,7 +25,8 @@ const (
 	failurePause = time.Second
 )
 
-// reader implements objstore.ReadAhead. It holds the windows that it is going to read, which protects them from eviction.
+// reader implements objstore.ReadAhead. It holds the windows that it is going to read, which
+// protects them from eviction.
 type reader struct {
 	cache *Cache
 	paged bool
@@ -117,7 +119,8 @@ func (r *reader) Close() {
 	r.stop()
 }
 
-// stop makes the reader inactive. What it has loaded stays in the cache until it is evicted. The caller holds c.mu.
+// stop makes the reader inactive. What it has loaded stays in the cache until it is evicted. The
+// caller holds c.mu.
 func (r *reader) stop() {
 	if r.ctx == nil {
 		return
@@ -146,8 +149,9 @@ func (c *Cache) letGo(w *window) {
 	}
 }
 
-// fill holds the windows of the reader's parts, in order, and requests those that are missing, as far as its limits allow. A
-// share that has shrunk only stops new requests: to give up loaded windows would mean fetching them twice. The caller holds c.mu.
+// fill holds the windows of the reader's parts, in order, and requests those that are missing, as
+// far as its limits allow. A share that has shrunk only stops new requests: to give up loaded
+// windows would mean fetching them twice. The caller holds c.mu.
 func (r *reader) fill() {
 	c, before := r.cache, r.held
 	f := filling{reader: r}
@@ -159,8 +163,9 @@ func (r *reader) fill() {
 			r.retryAt = time.Now().Add(failurePause)
 		}
 	}
-	// Each reader leaves an eighth of what the others do not hold. So a newcomer finds memory, and the shares of busy readers
-	// become equal. Windows that several readers hold count as their own for each.
+	// Each reader leaves an eighth of what the others do not hold. So a newcomer finds memory, and
+	// the shares of busy readers become equal. Windows that several readers hold count as their own
+	// for each.
 	share := (c.budget/4*3 - max(c.held-f.own, 0)) / 8 * 7
 	f.used, f.limit, f.full = 0, min(r.allowance, share), time.Now().Before(r.retryAt)
 	f.walk(f.load)
@@ -175,8 +180,8 @@ type filling struct {
 	full  bool  // nothing more may be requested
 }
 
-// walk visits the chunks of the parts until the allowance is used up. visit gets the number of chunks that are left of a part, and
-// returns the window of the first, if any.
+// walk visits the chunks of the parts until the allowance is used up. visit gets the number of
+// chunks that are left of a part, and returns the window of the first, if any.
 func (f *filling) walk(visit func(p *objstore.Part, at chunk, left int64) *window) {
 	var last *window
 	for i := 0; i < len(f.parts) && f.used < f.allowance; i++ {
@@ -207,8 +212,9 @@ func (f *filling) walk(visit func(p *objstore.Part, at chunk, left int64) *windo
 	}
 }
 
-// mayHold reports whether readers may hold more memory. They leave a quarter of the cache to other reads, but may use half of that
-// for the window at their position, so that a newcomer does not have to wait for memory.
+// mayHold reports whether readers may hold more memory. They leave a quarter of the cache to other
+// reads, but may use half of that for the window at their position, so that a newcomer does not
+// have to wait for memory.
 func (f *filling) mayHold(size int64) bool {
 	c := f.cache
 	return c.held+size <= c.budget/4*3 || f.used == 0 && c.held+size <= c.budget/8*7
@@ -230,7 +236,8 @@ func (f *filling) keep(_ *objstore.Part, at chunk, _ int64) *window {
 	return w
 }
 
-// load requests a chunk that is missing, with those that follow, and starts the lookup that a part needs.
+// load requests a chunk that is missing, with those that follow, and starts the lookup that a part
+// needs.
 func (f *filling) load(p *objstore.Part, at chunk, left int64) *window {
 	c := f.cache
 	if !f.full && left > 0 && !c.has(at) {
@@ -272,7 +279,8 @@ func (f *filling) request(p *objstore.Part, at chunk, left int64) *window {
 	return w
 }
 
-// look gets the header or the size that locates a part, in the background, and then continues with that part. The caller holds c.mu.
+// look gets the header or the size that locates a part, in the background, and then continues with
+// that part. The caller holds c.mu.
 func (r *reader) look(p objstore.Part) {
 	c, ctx, l := r.cache, r.ctx, lookup{p.Key, p.Locate != nil}
 	if r.lookups[l] {

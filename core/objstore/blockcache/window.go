@@ -185,16 +185,18 @@ func (c *Cache) unlink(w *window) {
 // growth is the factor by which a sequential reader's windows grow.
 const growth = 4
 
-// keepGuessed is how long a window that a trigger has loaded waits for its reader, who may have left.
+// keepGuessed is how long a window that a trigger has loaded waits for its reader, who may have
+// left.
 const keepGuessed = 5 * time.Second
 
 // maxTriggers limits the number of sequential readers that are tracked.
 const maxTriggers = 1 << 10
 
-// trigger serves sequential readers that cannot announce their ranges: other servers, and clients with a request for each page.
-// It starts the read-ahead of the next window when a read reaches its chunk, as only such a reader would. At first
-// that chunk is the middle of a window. At the maximum window size it is the first chunk, which the reader touches while it
-// waits for that window. Two requests are then always in flight, and the store works while its last response is consumed.
+// trigger serves sequential readers that cannot announce their ranges: other servers, and clients
+// with a request for each page. It starts the read-ahead of the next window when a read reaches its
+// chunk, as only such a reader would. At first that chunk is the middle of a window. At the maximum
+// window size it is the first chunk, which the reader touches while it waits for that window. Two
+// requests are then always in flight, and the store works while its last response is consumed.
 type trigger struct {
 	next   int64 // first chunk of the next window
 	chunks int64

@@ -10,10 +10,12 @@ import (
 )
 
 const (
-	// A reader locates up to locateBytes and locateSpans at a time, and does so again after a third of the bytes or half of the spans.
+	// A reader locates up to locateBytes and locateSpans at a time, and does so again after a third
+	// of the bytes or half of the spans.
 	locateBytes = 96 << 20
 	locateSpans = 1024
-	// It announces the next wantSpans of them, and does so again after stepBytes or stepSpans. The cache decides how many it loads.
+	// It announces the next wantSpans of them, and does so again after stepBytes or stepSpans. The
+	// cache decides how many it loads.
 	wantSpans = 128
 	stepBytes = 256 << 10
 	stepSpans = 8
@@ -33,8 +35,9 @@ type readAhead struct {
 	wantAt   uint64        // position at which to announce again
 }
 
-// ReadAhead makes the Reader load cold spans before they are read. first is the result of First for q. The horizon, beyond which
-// nothing is loaded, is the end of the page, or the tail if the Reader also serves the pages that follow. The caller must call Close.
+// ReadAhead makes the Reader load cold spans before they are read. first is the result of First for
+// q. The horizon, beyond which nothing is loaded, is the end of the page, or the tail if the Reader
+// also serves the pages that follow. The caller must call Close.
 func (r *Reader) ReadAhead(objects *cold.Reader, first *stream.Plan, q store.ReadRequest) {
 	info := &first.Info
 	horizon := info.Tail
@@ -63,8 +66,8 @@ func (a *readAhead) begin(from uint64) {
 	a.probing = from > a.end
 }
 
-// reach is called before the cold span s is read, and returns the context for that. Reads from memory never get here, so
-// they cost nothing.
+// reach is called before the cold span s is read, and returns the context for that. Reads from
+// memory never get here, so they cost nothing.
 func (r *Reader) reach(ctx context.Context, s *stream.Span) context.Context {
 	a := &r.ahead
 	if a.objects == nil {
@@ -101,7 +104,8 @@ func (r *Reader) announce(ctx context.Context, current *stream.Span) {
 		a.wantAt = min(a.wantAt, a.spans[stepSpans].From)
 	}
 	spans := a.spans[:min(len(a.spans), wantSpans)]
-	// The cache recognizes a client that reads an object page by page, and makes requests that are larger than a page.
+	// The cache recognizes a client that reads an object page by page, and makes requests that are
+	// larger than a page.
 	if a.paged && (len(spans) == 1 || len(spans) > 1 && spans[0].To-spans[0].From > stepBytes) {
 		spans = spans[1:]
 	}
@@ -136,7 +140,8 @@ func (r *Reader) locate(ctx context.Context) {
 	}
 }
 
-// appendCold appends the cold spans of a range, including those that it inherits, up to locateSpans.
+// appendCold appends the cold spans of a range, including those that it inherits, up to
+// locateSpans.
 func (r *Reader) appendCold(ctx context.Context, spans []stream.Span, of Range) []stream.Span {
 	if of.From >= of.To {
 		return spans

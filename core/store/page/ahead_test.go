@@ -87,7 +87,8 @@ func (d *distant) tail(name stream.Name) uint64 {
 	return 0
 }
 
-// write appends size bytes to a stream in each of so many objects, where they lie between the bytes of others.
+// write appends size bytes to a stream in each of so many objects, where they lie between the bytes
+// of others.
 func (d *distant) write(name stream.Name, objects int, size, others uint64) {
 	for range objects {
 		from, id := d.tail(name), coldobject.ID{Group: 1, Object: uint64(len(d.stored.objects) + 1)}

@@ -138,8 +138,8 @@ func leadingSmall(spans []stream.Span) (n int) {
 	return n
 }
 
-// small reads small cold spans in parallel. A piece can have hundreds of them, each in another object, and a store
-// without a cache, such as the disks of other nodes, has no read-ahead.
+// small reads small cold spans in parallel. A piece can have hundreds of them, each in another
+// object, and a store without a cache, such as the disks of other nodes, has no read-ahead.
 func (p *piece) small(ctx context.Context, r Range, objects Objects, spans []stream.Span) error {
 	parts, errs := make([]piece, len(spans)), make([]error, len(spans))
 	var reads sync.WaitGroup
