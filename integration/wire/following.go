@@ -24,6 +24,7 @@ type Report struct {
 	Stream   string `json:"stream_id"`
 	Next     string `json:"next_offset"`
 	Status   any    // of a stream, or of an error
+	UpToDate bool   `json:"up_to_date"`
 	Closed   bool
 	Messages []json.RawMessage
 	Base64   []byte
