@@ -362,7 +362,7 @@ needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
 .PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
 bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream,bin/nats-server) \
     $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json) \
-    $(call needed,default documents,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age)
+    $(call needed,default documents replay,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda)
 bench: ## compare with other servers and the goals, or run only PARTS (integration/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
@@ -380,11 +380,13 @@ bench-edge: build s3-server $(ELECTRIC) ## measure edges beside nodes, Electric'
 bench-turns: build bin/tokens ## compare this build with OLD, the path of another one, in turns of a second
 	@OLD=$(or $(OLD),$(error OLD is the path of the other build)) $(BENCH) turns
 
-.PHONY: bin/soak bin/tokens bin/year bin/age
+.PHONY: bin/soak bin/tokens bin/year bin/age bin/ursula-lambda
 bin/soak bin/tokens bin/year:
 	$(GO) build -o $@ ./infra/bench/$(@F)
 bin/age:
 	$(GO) build -o $@ ./integration/sim/age
+bin/ursula-lambda:
+	$(GO) build -tags lambda.norpc -o $@ ./cmd/ursula-lambda
 
 bin/nats-server: go.mod
 	go build -o $@ github.com/nats-io/nats-server/v2

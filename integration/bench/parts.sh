@@ -172,6 +172,16 @@ part_catch_up() { go_benchmark integration/cluster 'CatchUp$' 3x; }
 part_sick() { go_benchmark integration/cluster SickNode; }
 part_follow() { go_benchmark integration/lifecycle Follow; }
 
+part_replay() {
+    local name all='chat large trips bootstrap sdk'
+    REPLAY_REPORTS=$(realpath "$results")
+    export REPLAY_REPORTS TMPDIR=$work BENCH_FUNCTION=${BENCH_FUNCTION:-$PWD/bin/ursula-lambda} BENCH_SDK=${BENCH_SDK:-$PWD/edge/sdk}
+    for name in ${BENCH_FIGURES:-$all}; do
+        [[ " $all " == *" $name "* ]] || die "$name is not one of: $all"
+        go_benchmark integration/replay "(?i)^Benchmark$name\$" | grep -vE '^(goos|goarch|pkg|cpu|PASS|Benchmark)' || touch "$work/.failed"
+    done
+}
+
 part_documents() {
     standalone 1
     node --expose-gc edge/sdk/bench/documents.js "http://$(address 1)"

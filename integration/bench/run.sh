@@ -5,6 +5,8 @@ set -euo pipefail
 if [[ ${OLD:-} ]]; then OLD=$(realpath "$OLD"); fi
 if [[ ${TRACE:-} ]]; then TRACE=$(realpath "$TRACE"); fi
 if [[ ${BENCH_BINARY:-} ]]; then BENCH_BINARY=$(realpath "$BENCH_BINARY"); fi
+if [[ ${BENCH_FUNCTION:-} ]]; then BENCH_FUNCTION=$(realpath "$BENCH_FUNCTION"); fi
+if [[ ${BENCH_SDK:-} ]]; then BENCH_SDK=$(realpath "$BENCH_SDK"); fi
 CDPATH='' cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source integration/bench/parts.sh
 
@@ -70,7 +72,7 @@ for table in $(printf '%s\n' "${!directories[@]}" | sort); do
     case $table in
     cluster) flags=() ;;
     growth | edge) flags=("--$table") ;;
-    comparison | soak*) flags=(--comparison) ;;
+    comparison | soak* | replay) flags=(--comparison) ;;
     *) continue ;;
     esac
     printf '\n== goals: %s, after %d s\n' "$table" "$SECONDS"

@@ -4,6 +4,8 @@
 // whose medians are used.
 package goals
 
+import "slices"
+
 // Measure names one figure of one target in a run.
 type Measure struct{ Run, Target, Figure string }
 
@@ -14,14 +16,15 @@ type Goal struct {
 	Against  string  // another target of the run: the figure is then the median of the rounds' ratios to that target's
 	AtLeast  bool    // a lower bound; else an upper one
 	Bound    float64 // in the unit of the figure
+	Zero     bool    // a Bound of 0 is meant; otherwise it stands for none
 	Factor   float64 // multiplies the figure that Baseline names; the product is added to Bound
 	Baseline Measure // measured in the same run of the script, on the same machine
 }
 
 // unbounded reports whether the goal only displays its figure.
-func (g Goal) unbounded() bool { return g.Bound == 0 && g.Factor == 0 }
+func (g Goal) unbounded() bool { return !g.Zero && g.Bound == 0 && g.Factor == 0 }
 
-// Comparison returns the goals against other servers and other settings, and those of failover and many groups.
+// Comparison returns the goals against other servers and other settings, and those of failover, many groups and replays.
 func Comparison() []Goal {
 	of := func(run, figure string) Measure { return Measure{run, "ursula", figure} }
 	appends := func(what, run, against string, least float64) Goal {
@@ -53,7 +56,7 @@ func Comparison() []Goal {
 		{What: "failover, slowest read of history", Of: of("failover", "history read max"), Bound: 1000},
 		{What: "failover with 1,024 groups, median", Of: of("failover-1024", "outage p50")},
 		{What: "failover with 1,024 groups, maximum", Of: of("failover-1024", "outage max")},
-	}, soaks()...)
+	}, slices.Concat(soaks(), replays())...)
 }
 
 // soaks returns the goals of loads that last while the servers do their background work.
@@ -89,6 +92,48 @@ func soaks() []Goal {
 			Goal{What: what + "largest backlog growth, last third / middle third", Of: of("backlog growth"), Bound: 1.25})
 	}
 	return list
+}
+
+// replays returns the goals of reads from an object store as distant as S3, which integration/replay measures.
+func replays() []Goal {
+	of := func(run, target, figure string) Measure { return Measure{"replay-" + run, target, figure} }
+	atNode := func(what, run string, most float64) Goal {
+		return Goal{What: "waves at a node, " + what, Of: of(run, "node", "waves"), Bound: most}
+	}
+	beyond := func(target, what, run string, more float64) Goal {
+		return Goal{What: "waves at the " + target + ", " + what, Of: of(run, target, "waves"), Bound: more, Factor: 1, Baseline: of(run, "node", "waves")}
+	}
+	ratio := func(what string, m Measure, against string, most float64) Goal {
+		return Goal{What: what, Of: m, Against: against, Bound: most}
+	}
+	return []Goal{
+		atNode("a chat in 11 objects by SSE", "sse", 3),
+		atNode("a chat in 48 objects by SSE", "sse-long", 3),
+		atNode("a chat in 11 objects by GET", "page", 3),
+		atNode("11 forks", "forks", 3),
+		atNode("by record number", "records", 4),
+		beyond("edge", "a chat in 11 objects by SSE", "sse", 3),
+		beyond("edge", "a chat in 48 objects by SSE", "sse-long", 3),
+		beyond("edge", "a chat in 11 objects by GET", "page", 3),
+		beyond("edge", "11 forks", "forks", 3),
+		beyond("edge", "by record number", "records", 3),
+		beyond("function", "a chat in 11 objects by GET", "page", 3),
+		beyond("function", "11 forks, with one lookup for each of 10 ancestors", "forks", 3+10),
+		atNode("a JSON bootstrap", "bootstrap-json", 4),
+		atNode("a binary bootstrap", "bootstrap-binary", 4),
+		{What: "waves at the edge, a new stream's first token", Of: of("first-token", "edge", "waves"), Zero: true},
+		{What: "one replay of 200 MB", Of: of("large", "node", "rate"), AtLeast: true, Bound: 180},
+		{What: "the same if the processes were four times as fast", Of: of("large-slowed", "node", "rate")},
+		{What: "requests of that replay", Of: of("large", "node", "requests"), Bound: 30}, // release 0.7 needs 28
+		{What: "the same after eight abandoned downloads", Of: of("abandoned", "node", "requests"), Factor: 1.1, Baseline: of("large", "node", "requests")},
+		{What: "16 replays at once, bytes fetched / bytes read", Of: of("crowd", "node", "fetched / read"), Bound: 1.1},
+		{What: "round trips at a follower, 2 MB by SSE", Of: of("trips-sse", "follower", "round trips"), Bound: 3},
+		{What: "round trips at a follower, an inbox of 200", Of: of("trips-inbox", "follower", "round trips"), Bound: 4},
+		ratio("CPU of a hot bootstrap / a plain read, JSON", of("hot-json", "bootstrap", "server CPU"), "plain", 2),
+		ratio("CPU of a hot bootstrap / a plain read, binary", of("hot-binary", "bootstrap", "server CPU"), "plain", 2),
+		ratio("the SDK's open() / the official client, download", of("open", "sdk", "download"), "official", 1.5),
+		ratio("the SDK's open() / the official client, memory", of("open", "sdk", "memory"), "official", 2),
+	}
 }
 
 // Cluster returns the goals of three nodes on one machine of two cores.

@@ -50,6 +50,7 @@ func TestGoalsAreJudgedByMedians(t *testing.T) {
 		{goals.Goal{Of: load, AtLeast: true, Bound: 1}, true, "≥ 1 ms | 2 ms | yes"},
 		{goals.Goal{Of: load, Factor: 4, Baseline: disk}, true, "≤ 2 ms (4 times p50 of it) | 2 ms | yes"},
 		{goals.Goal{Of: load, Factor: 3, Bound: 0.4, Baseline: disk}, false, "≤ 1.900 ms (3 times p50 of it and 0.4 ms) | 2 ms | **no**"},
+		{goals.Goal{Of: load, Zero: true}, false, "≤ 0 ms | 2 ms | **no**"},
 		{goals.Goal{Of: load}, true, "– | 2 ms | –"},
 		{goals.Goal{Of: goals.Measure{Run: "none", Target: "it", Figure: "p50"}, Bound: 9}, false, "– | no \"p50\" of it in none | not measured"},
 		{goals.Goal{Of: load, Factor: 1, Baseline: goals.Measure{Run: "load", Target: "other", Figure: "p50"}}, false, "not measured"},

@@ -112,7 +112,7 @@ func (v Verdict) goal() string {
 	}
 	text += fmt.Sprintf(" (%.3g times %s of %s", v.Factor, v.Baseline.Figure, v.Baseline.Target)
 	if v.Bound > 0 {
-		text += fmt.Sprintf(" and %g %s", v.Bound, v.Limit.Unit)
+		text += strings.TrimRight(fmt.Sprintf(" and %g %s", v.Bound, v.Limit.Unit), " ")
 	}
 	return text + ")"
 }
