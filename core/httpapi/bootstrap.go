@@ -162,14 +162,34 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 	if err := b.mem.growTo(ctx, min(snapshot, h.pieceBytes)+min(updates, h.pieceBytes)+b.buffer()); err != nil {
 		return err
 	}
-	if b.snapshot != nil {
-		switch err := b.snapshot.Advance(ctx); {
-		case errors.Is(err, stream.ErrNotFound):
-			return store.ErrSnapshotNotFound
-		case err != nil && err != io.EOF:
+	if b.snapshot == nil || b.snapshot.Loaded() || b.updates.Loaded() { // a goroutine would gain nothing
+		if err := b.loadSnapshot(ctx); err != nil {
 			return err
 		}
+		return b.loadUpdates(ctx)
 	}
+	// Both may be in the object store, so neither waits for the other.
+	loaded := make(chan error, 1)
+	go func() { loaded <- b.loadUpdates(ctx) }()
+	return cmp.Or(b.loadSnapshot(ctx), <-loaded)
+}
+
+// loadSnapshot reads the first piece of the snapshot, if there is one.
+func (b *bootstrap) loadSnapshot(ctx context.Context) error {
+	if b.snapshot == nil {
+		return nil
+	}
+	switch err := b.snapshot.Advance(ctx); {
+	case errors.Is(err, stream.ErrNotFound):
+		return store.ErrSnapshotNotFound
+	case err != io.EOF:
+		return err
+	}
+	return nil
+}
+
+// loadUpdates reads the first piece of the messages.
+func (b *bootstrap) loadUpdates(ctx context.Context) error {
 	if err := b.updates.Advance(ctx); err != io.EOF {
 		return err
 	}

@@ -129,12 +129,17 @@ func NewPage(ctx context.Context, info stream.Info, from uint64, first Piece, re
 	return p, nil
 }
 
+// Loaded reports whether the next Advance is sure to need no fetch.
+func (p *Page) Loaded() bool {
+	return !p.prefix.pending() && (p.at == p.Next || p.first.Parts != nil)
+}
+
 // Preload fetches what the first Advance needs, for a caller that has another source if that fails.
 func (p *Page) Preload(ctx context.Context) error {
 	if p.prefix.content != nil {
 		return p.prefix.content.Preload(ctx)
 	}
-	if p.at == p.Next || p.first.Parts != nil {
+	if p.Loaded() {
 		return nil
 	}
 	first, err := p.rest.Fetch(ctx, p.at-p.lookback, p.Next)
