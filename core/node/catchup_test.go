@@ -63,15 +63,19 @@ func (w *stopwatch) Write(p []byte) (int, error) {
 	return w.ResponseRecorder.Write(p)
 }
 
+// handlerOf returns the API of a node that reads with r.
+func handlerOf(n *Node, r *reader) *httpapi.Handler {
+	return httpapi.New(httpapi.Options{
+		Access: access.AllowAll{}, Writer: n, Reader: r, Records: r, Buckets: n.Buckets(), Settings: n.BucketPolicy(),
+		Tails: feed.NewHub(feed.Options{}), Changes: feed.New(feed.Options{}),
+	})
+}
+
 // catchUp makes a live request until so many streams are up to date. It returns the events, and the serial calls before the last.
-func catchUp(t *testing.T, n *Node, streams int, method, url, body string) (events string, trips int) {
+func catchUp(t *testing.T, h *httpapi.Handler, streams int, method, url, body string) (events string, trips int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	h := httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: n, Reader: n, Records: n, Buckets: n.Buckets(), Settings: n.BucketPolicy(),
-		Tails: feed.NewHub(feed.Options{}), Changes: feed.New(feed.Options{}),
-	})
 	w, began := &stopwatch{ResponseRecorder: httptest.NewRecorder(), left: streams, leave: cancel}, time.Now()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, url, strings.NewReader(body)))
 	if err := h.Drain(t.Context()); err != nil || w.left != 0 {
@@ -97,7 +101,7 @@ func TestRoundTripsOfAnSSECatchUp(t *testing.T) {
 			if p.group(name).Remote != nil {
 				most = 16 + 3 // the bytes of each page are in the leader's memory
 			}
-			events, trips := catchUp(t, p.Node, 1, http.MethodGet, httpapi.Root+name.Path()+"?offset=-1&live=sse", "")
+			events, trips := catchUp(t, handlerOf(p.Node, p.reader), 1, http.MethodGet, httpapi.Root+name.Path()+"?offset=-1&live=sse", "")
 			t.Logf("node %s: %d round trips", p.id, trips)
 			if got, pages := strings.Count(events, `"token`), strings.Count(events, "event: control"); got != messages || pages != 16 || trips > most {
 				t.Errorf("node %s: %d messages in %d events after %d round trips, want at most %d", p.id, got, pages, trips, most)
@@ -124,7 +128,7 @@ func countInbox(t *testing.T, cluster func(*trio), most int) {
 		settled()
 		for _, p := range c.peers {
 			body := `{"streams":[` + strings.Join(list, ",") + `]}`
-			events, trips := catchUp(t, p.Node, 200, http.MethodPost, httpapi.Root+"__ds/streams?live=sse", body)
+			events, trips := catchUp(t, handlerOf(p.Node, p.reader), 200, http.MethodPost, httpapi.Root+"__ds/streams?live=sse", body)
 			t.Logf("node %s: %d round trips", p.id, trips)
 			if got := strings.Count(events, `"messages":[1]`); got != 200 || trips > most {
 				t.Errorf("node %s: %d messages after %d round trips", p.id, got, trips)
