@@ -288,7 +288,7 @@ export class Stream<T = unknown> {
       }
       const start = await early;
       // The bootstrap may be older than the HEAD, and lack the snapshot that makes the fold unnecessary.
-      const outdated = start?.truncated && head?.compactedOffset !== undefined && head.snapshotOffset !== undefined;
+      const outdated = start?.truncated && head?.snapshotOffset !== undefined;
       return [head, await this.#start(head, signal, outdated ? undefined : start)];
     } finally {
       scope.abort();

@@ -48,14 +48,20 @@ test("the bootstrap does not wait for the HEAD", async () => {
 const position = { "Stream-Next-Offset": "9_1", "Stream-Retained-Offset": "5_1", "Stream-Snapshot-Digest": "d" };
 const bodyOf = (...snapshot) => Buffer.concat([Buffer.from("--b\r\n\r\n"), ...snapshot, Buffer.from("\r\n--b--\r\n")]);
 
-test("a bootstrap that lacks rows is repeated if the HEAD has seen a snapshot", async () => {
-  const snapshots = ["-1", "9_1"];
-  const send = async (_, { method }) => method === "HEAD"
-    ? new Response(null, { headers: { ...position, "Content-Type": json, ETag: '"1"', "Stream-Snapshot-Offset": "9_1", "Stream-Compacted-Offset": "5_1" } })
-    : new Response(bodyOf(), { headers: { ...position, "Stream-Snapshot-Offset": snapshots.shift() } });
-  const { truncated, snapshot } = await firstOf(new Bucket(server, { fetch: send }).stream("a"));
-  assert.deepEqual([truncated, snapshot.offset], [false, "9_1"]);
-});
+for (const [change, now] of Object.entries({
+  "a snapshot": { "Stream-Compacted-Offset": "5_1" },
+  "a snapshot and a trim, which drops the fold": { "Stream-Retained-Offset": "9_1" },
+})) {
+  test(`a bootstrap that lacks rows is repeated if the HEAD has seen ${change}`, async () => {
+    const later = { ...position, ...now, "Stream-Snapshot-Offset": "9_1" };
+    const bootstraps = [{ ...position, "Stream-Snapshot-Offset": "-1" }, later];
+    const send = async (_, { method }) => method === "HEAD"
+      ? new Response(null, { headers: { ...later, "Content-Type": json, ETag: '"1"' } })
+      : new Response(bodyOf(), { headers: bootstraps.shift() });
+    const { truncated, snapshot } = await firstOf(new Bucket(server, { fetch: send }).stream("a"));
+    assert.deepEqual([truncated, snapshot?.offset], [false, "9_1"]);
+  });
+}
 
 test("size alone causes no second download", async () => {
   const file = gzipSync(bodyOf(randomBytes(2 << 20), Buffer.alloc(127 << 20)), { level: 1 });
