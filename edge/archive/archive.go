@@ -170,18 +170,24 @@ type source struct {
 // Fetch implements store.Source.
 func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error) {
 	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
-	piece, err := s.pages.Piece(ctx, of)
-	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errNotYet) { // read-ahead may have looked up a fork's source too early
-		clear(s.known)
-		piece, err = s.pages.Piece(ctx, of)
-	}
-	return piece, unavailable(err)
+	return withLookUp(s, func() (store.Piece, error) { return s.pages.Piece(ctx, of) })
 }
 
 // AppendEnd implements store.AppendEnds.
 func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error) {
-	end, err := s.pages.RecordEnd(ctx, page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to})
-	return end, unavailable(err)
+	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
+	return withLookUp(s, func() (uint64, error) { return s.pages.RecordEnd(ctx, of) })
+}
+
+// withLookUp calls read, and once more with new entries if the known ones may be outdated: an
+// object is gone, or read-ahead has looked up a fork's source too early.
+func withLookUp[T any](s *source, read func() (T, error)) (T, error) {
+	result, err := read()
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errNotYet) {
+		clear(s.known)
+		result, err = read()
+	}
+	return result, unavailable(err)
 }
 
 // Close implements store.Source.
