@@ -1,12 +1,16 @@
 package archive_test
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
+	"ursula/core/objstore/blockcache"
+	"ursula/core/objstore/objstoretest"
 	"ursula/core/store"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
@@ -59,5 +63,51 @@ func TestACatchUpFindsTheEndsOfAppendsThatHaveMoved(t *testing.T) {
 		node.NewScrubber(n).Objects()
 		time.Sleep(2 * time.Minute)
 		next("second")
+	})
+}
+
+func TestACatchUpReadsAheadOnlyAfterItsFold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, b := living(t, 5*time.Second)
+		defer stop(t, n)
+		const rows, folded, entropy = 1500, 1000, 2000 // a row takes at least entropy bytes in an object
+		var history []byte
+		random, value := rand.NewChaCha8([32]byte{}), make([]byte, entropy)
+		for range rows {
+			_, _ = random.Read(value) // never fails
+			history = fmt.Appendf(history, "\"%x\"\n", value)
+		}
+		info := create(t, n, &stream.Command{Name: "v1/a", ContentType: "application/json", Data: history, Close: true})
+		const content = "\"fold\"\n"
+		fold := &stream.Fold{At: info.Tail / rows * folded, Records: folded, Size: uint64(len(content))}
+		if _, err := n.Change(t.Context(), &stream.Command{Op: stream.OpFold, Name: info.Name, ID: info.ID, Fold: fold, Data: []byte(content)}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * manifest.HeartbeatEvery)
+
+		objects := &objstoretest.Distant{Conditional: b}
+		cache, err := blockcache.Open(objects, blockcache.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer cache.Close()
+		r, err := archive.Open(t.Context(), archive.Options{Roots: b, Objects: cache})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var catchUp store.CatchUp
+		defer catchUp.Close()
+		page, err := catchUp.Read(t.Context(), r, info.Name, store.ReadRequest{Earliest: true, Max: store.PieceBytes, Live: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := storetest.ReadPage(t.Context(), page); err != nil || string(got) != content+string(history[fold.At:page.Next]) {
+			t.Fatalf("got %.100q, %v", got, err)
+		}
+		time.Sleep(time.Second)
+		const rest = (rows - folded) * entropy
+		if fetched := objects.Take(nil).Bytes(); fetched < rest || fetched > 2*rest {
+			t.Errorf("fetched %d bytes, of which about %d follow the fold", fetched, rest)
+		}
 	})
 }

@@ -83,6 +83,9 @@ func (r Folds) read(ctx context.Context, name stream.Name, q store.ReadRequest) 
 	page, err := r.Reader.Read(ctx, name, q)
 	switch {
 	case err == nil && q.Earliest && page.Info.Fold.HasContent():
+		if q.CatchUp != nil {
+			q.CatchUp.Close() // the source of this page does not read ahead
+		}
 		if r.skipsFold(&page.Info) {
 			page.Info.Fold = nil
 			return page, nil

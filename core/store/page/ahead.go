@@ -40,6 +40,9 @@ type readAhead struct {
 // also serves the pages that follow. The caller must call Close.
 func (r *Reader) ReadAhead(objects *cold.Reader, first *stream.Plan, q store.ReadRequest) {
 	info := &first.Info
+	if q.Earliest && info.Fold.HasContent() { // the client gets the fold instead of these bytes
+		return
+	}
 	horizon := info.Tail
 	if from := start(info, &q); q.CatchUp == nil && q.Max < horizon-from {
 		horizon = from + q.Max
