@@ -250,6 +250,26 @@ func TestACatchUpRenewsItsStreamUntilItStalls(t *testing.T) {
 	})
 }
 
+func TestACatchUpEndsWhenItsStreamExpires(t *testing.T) {
+	onTrio(t, scattered, func(t *testing.T, c *trio) {
+		for _, peer := range c.peers {
+			made, end := creation(inGroup(peer.Node, 1, peer.id), octets), time.Now().Add(10*time.Second)
+			made.Data, made.Expiry.ExpiresAt = filler(1, 20_000), end.UnixMilli()
+			mustCreate(t, peer.Node, made)
+			p := &pager{node: peer.Node, name: made.Name}
+			time.Sleep(time.Until(end) - store.ConfirmedFor/4)
+			if _, err := p.next(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(store.ConfirmedFor / 2)
+			if _, err := p.next(t.Context()); !errors.Is(err, stream.ErrNotFound) {
+				t.Errorf("node %s, after the expiry: %v", peer.id, err)
+			}
+			p.Close()
+		}
+	})
+}
+
 func TestACatchUpGoesOnAfterASplit(t *testing.T) {
 	onTrio(t, withOneGroup, func(t *testing.T, c *trio) {
 		var pagers []*pager
