@@ -28,8 +28,8 @@ type ReadAhead interface {
 type Part struct {
 	Key            string
 	Offset, Length int64 // a negative Offset means that many bytes at the end of the object
-	// If Locate is set, the range is only a header, from which Locate computes the range that will
-	// be read. It must not block or use the store, and may be called on any goroutine.
+	// If Locate is set, the range is the object's header, from which Locate computes the range that
+	// will be read. It must not block or use the store, and may be called on any goroutine.
 	Locate func(header []byte) (offset, length int64)
 }
 

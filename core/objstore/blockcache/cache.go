@@ -74,14 +74,15 @@ type Cache struct {
 
 	mu         sync.Mutex
 	closed     bool
-	windows    map[chunk]*window // a window is listed under each of its chunks
-	lru        slru[*window]     // loaded windows only
-	used       int64             // bytes of memory
-	held       int64             // the part of used that readers hold
-	readers    map[*reader]bool  // the active ones
-	maxChunks  int64             // upper bound on the numbers of cached chunks, exclusive
-	sizes      map[string]int64  // of objects
-	generation uint64            // incremented by Forget, so that a concurrent Stat does not cache a stale size
+	windows    map[chunk]*window   // a window is listed under each of its chunks
+	lru        slru[*window]       // loaded windows only
+	used       int64               // bytes of memory
+	held       int64               // the part of used that readers hold
+	readers    map[*reader]bool    // the active ones
+	lookups    map[subject]*lookup // in progress
+	maxChunks  int64               // upper bound on the numbers of cached chunks, exclusive
+	sizes      map[string]int64    // of objects
+	generation uint64              // incremented by Forget, so that a concurrent Stat does not cache a stale size
 	triggers   map[chunk]trigger
 	carried    map[string]int64 // by directory: the window size, in chunks, of a reader that reached the end of an object
 }
@@ -107,7 +108,8 @@ func Open(store objstore.Store, o Options) (*Cache, error) {
 	c := &Cache{
 		store: store, budget: o.Memory, window: min(max(o.Memory/6/chunkBytes, 1), maxWindow),
 		windows: make(map[chunk]*window), lru: newSLRU[*window](o.Memory), readers: make(map[*reader]bool),
-		sizes: make(map[string]int64), triggers: make(map[chunk]trigger), carried: make(map[string]int64),
+		lookups: make(map[subject]*lookup),
+		sizes:   make(map[string]int64), triggers: make(map[chunk]trigger), carried: make(map[string]int64),
 	}
 	c.buffers.largest = c.window*chunkBytes + padding
 	if o.Disk < slotBytes {

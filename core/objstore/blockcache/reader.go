@@ -2,7 +2,6 @@ package blockcache
 
 import (
 	"context"
-	"io"
 	"math"
 	"path"
 	"time"
@@ -32,23 +31,16 @@ type reader struct {
 	paged bool
 
 	// The rest is guarded by Cache.mu.
-	ctx       context.Context // nil unless the reader is active
-	cancel    context.CancelFunc
+	ctx       context.Context // for its values; nil unless the reader is active
 	stall     *time.Timer
 	parts     []objstore.Part
 	held      []*window
-	lookups   map[lookup]bool // in progress
+	lookups   map[*lookup]bool // that it waits for
 	allowance int64
 	wanted    time.Time // of the last call of Want
 	retryAt   time.Time
 	last      chunk // that was read
 	chunks    int   // read so far
-}
-
-// lookup is a request for an object's header or size, on which the position of a part depends.
-type lookup struct {
-	key    string
-	header bool
 }
 
 // ReadAhead implements objstore.Copies.
@@ -80,8 +72,8 @@ func (r *reader) Want(ctx context.Context, parts []objstore.Part) {
 		return
 	}
 	if r.ctx == nil {
-		r.ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
-		r.stall, r.lookups = time.AfterFunc(stallTimeout, r.expire), make(map[lookup]bool)
+		r.ctx = context.WithoutCancel(ctx)
+		r.stall, r.lookups = time.AfterFunc(stallTimeout, r.expire), make(map[*lookup]bool)
 		c.readers[r] = true
 	}
 	if !r.wanted.IsZero() {
@@ -125,9 +117,11 @@ func (r *reader) stop() {
 	if r.ctx == nil {
 		return
 	}
-	r.cancel()
 	r.stall.Stop()
 	delete(r.cache.readers, r)
+	for l := range r.lookups {
+		r.leave(l)
+	}
 	for _, w := range r.held {
 		r.cache.letGo(w)
 		if !r.paged { // otherwise the next page may need it
@@ -247,7 +241,7 @@ func (f *filling) load(p *objstore.Part, at chunk, left int64) *window {
 		}
 	}
 	if left == 0 && !f.full || p.Locate != nil && c.has(at) {
-		f.look(*p)
+		f.look(p)
 	}
 	return c.windows[at]
 }
@@ -277,48 +271,4 @@ func (f *filling) request(p *objstore.Part, at chunk, left int64) *window {
 		w.announced = true
 	}
 	return w
-}
-
-// look gets the header or the size that locates a part, in the background, and then continues with
-// that part. The caller holds c.mu.
-func (r *reader) look(p objstore.Part) {
-	c, ctx, l := r.cache, r.ctx, lookup{p.Key, p.Locate != nil}
-	if r.lookups[l] {
-		return
-	}
-	r.lookups[l] = true
-	c.tasks.Go(func() {
-		header, err := c.lookUp(ctx, p)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if ctx.Err() != nil { // the reader has stopped
-			return
-		}
-		delete(r.lookups, l)
-		if _, sized := c.sizes[p.Key]; err != nil || !l.header && !sized {
-			r.retryAt = time.Now().Add(failurePause)
-			return
-		}
-		for i, part := range r.parts {
-			if l.header && part.Key == l.key && part.Locate != nil {
-				offset, length := part.Locate(header)
-				r.parts[i] = objstore.Part{Key: l.key, Offset: offset, Length: length}
-			}
-		}
-		r.fill()
-	})
-}
-
-// lookUp returns the header of a part that has one, and otherwise caches the size of its object.
-func (c *Cache) lookUp(ctx context.Context, p objstore.Part) ([]byte, error) {
-	if p.Locate == nil {
-		_, err := c.Stat(ctx, p.Key)
-		return nil, err
-	}
-	header := make([]byte, p.Length)
-	n, err := c.Get(context.WithValue(ctx, readerKey{c}, &reader{}), p.Key, header, p.Offset) // it is no progress of any reader
-	if err == io.EOF {
-		err = nil
-	}
-	return header[:n], err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -290,6 +291,29 @@ func TestReadersOfOneStreamShareTheirRequests(t *testing.T) {
 			readers.Wait()
 			if n := len(d.requests()); n > row.requests {
 				t.Errorf("%d requests for %d objects, want %d", n, row.objects, row.requests)
+			}
+		})
+	}
+}
+
+// Each lookup of a header or a size takes a goroutine, and a buffer or a connection.
+func TestReadersOfOneStreamShareTheirLookups(t *testing.T) {
+	const objects, clients = 48, 20
+	for _, records := range []bool{false, true} {
+		onDistant(t, ampleCache, func(d *distant) {
+			d.write("s", objects, 20_000, 70_000)
+			before := runtime.NumGoroutine()
+			var readers sync.WaitGroup
+			for range clients {
+				readers.Go(func() { d.read("s", 0, store.ReadRequest{Max: wholeStream, Records: records}) })
+			}
+			synctest.Wait()
+			if n, want := runtime.NumGoroutine()-before, clients+5*objects; n > want {
+				t.Errorf("records %v: %d goroutines, want at most %d", records, n, want)
+			}
+			readers.Wait()
+			if n, want := len(d.requests()), clients+3*objects; n > want {
+				t.Errorf("records %v: %d requests, want at most %d", records, n, want)
 			}
 		})
 	}
