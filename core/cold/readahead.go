@@ -39,9 +39,13 @@ func (a *ReadAhead) WantSpans(ctx context.Context, spans []stream.Span, records 
 		part.Offset, part.Length, known = blocks.StoredRange(id, offset, length)
 		// A span in the first block needs no header: it is within the bytes that it would take
 		// uncompressed. That saves a request, but may fetch too much, so a reader does not begin
-		// with a large guess.
-		if !known && (offset >= coldobject.BlockSize || i == 0 && length > 2*coldobject.BlockSize) {
-			part.Offset, part.Length = 0, coldobject.HeadSize
+		// with a large guess, and the header limits any other.
+		large := length > 2*coldobject.BlockSize
+		if !known && (offset >= coldobject.BlockSize || large) {
+			if offset >= coldobject.BlockSize || i == 0 {
+				part.Offset, part.Length = 0, coldobject.HeadSize
+			}
+			part.Header = coldobject.HeadSize
 			part.Locate = func(head []byte) (int64, int64) {
 				blocks.Learn(id, head)
 				from, size, _ := blocks.StoredRange(id, offset, length)

@@ -100,7 +100,11 @@ func (c *Cache) isLoaded(at chunk) bool {
 func (c *Cache) await(ctx context.Context, w *window, dst []byte, at int64) (n int, err error) {
 	count := &c.count.Memory
 	defer func() {
-		c.unpin(w, at, n)
+		read := n
+		if r, _ := ctx.Value(readerKey{c}).(*reader); r != nil && r.looking {
+			read = 0 // or the reader that follows would count as a second one
+		}
+		c.unpin(w, at, read)
 		count.add(n)
 	}()
 	select {

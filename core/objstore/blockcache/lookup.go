@@ -27,10 +27,7 @@ type subject struct {
 // look makes the reader continue with a part once its header or size is known. If there are too
 // many lookups, it leaves that to a later call. The caller holds c.mu.
 func (r *reader) look(p *objstore.Part) {
-	c, of := r.cache, subject{key: p.Key}
-	if p.Locate != nil {
-		of.header = p.Length
-	}
+	c, of := r.cache, subject{p.Key, p.Header}
 	l := c.lookups[of]
 	if l == nil {
 		if int64(len(c.lookups)) > c.budget/chunkBytes { // there is no memory for what more would locate
@@ -64,7 +61,7 @@ func (c *Cache) lookUp(ctx context.Context, of subject) ([]byte, error) {
 		return nil, err
 	}
 	header := make([]byte, of.header)
-	n, err := c.Get(context.WithValue(ctx, readerKey{c}, &reader{}), of.key, header, 0) // it is no progress of any reader
+	n, err := c.Get(context.WithValue(ctx, readerKey{c}, &reader{looking: true}), of.key, header, 0)
 	if err == io.EOF {
 		err = nil
 	}

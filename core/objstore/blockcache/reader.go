@@ -27,8 +27,9 @@ const (
 // reader implements objstore.ReadAhead. It holds the windows that it is going to read, which
 // protects them from eviction.
 type reader struct {
-	cache *Cache
-	paged bool
+	cache   *Cache
+	paged   bool
+	looking bool // it only marks the read of a lookup, which is no progress of a reader
 
 	// The rest is guarded by Cache.mu.
 	ctx       context.Context // for its values; nil unless the reader is active
@@ -234,6 +235,9 @@ func (f *filling) keep(_ *objstore.Part, at chunk, _ int64) *window {
 // needs.
 func (f *filling) load(p *objstore.Part, at chunk, left int64) *window {
 	c := f.cache
+	if p.Locate != nil && at.n > 0 { // the object may end before this chunk
+		return c.windows[at]
+	}
 	if !f.full && left > 0 && !c.has(at) {
 		w := f.request(p, at, left)
 		if f.full = w == nil; !f.full {

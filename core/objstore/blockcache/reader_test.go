@@ -3,6 +3,7 @@ package blockcache_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -40,6 +41,36 @@ func TestReadAheadEndsWithItsLastReader(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAReplayThatLooksUpHeadersKeepsTheWorkingSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		c := open(t, s, blockcache.Options{Memory: 2 << 20})
+		get := func(ctx context.Context, key string) {
+			if _, err := c.Get(ctx, key, make([]byte, block), 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.fill("popular.x", block)
+		get(t.Context(), "popular.x")
+		get(t.Context(), "popular.x")
+		r := c.ReadAhead(false)
+		defer r.Close()
+		for i := range 20 {
+			key := fmt.Sprint(i, ".x")
+			s.fill(key, 4*block)
+			r.Want(t.Context(), []objstore.Part{{
+				Key: key, Length: block, Header: 100, Locate: func([]byte) (int64, int64) { return 0, block },
+			}})
+			synctest.Wait()
+			get(r.Attach(t.Context()), key)
+		}
+		before := len(s.sent())
+		if get(t.Context(), "popular.x"); len(s.sent()) != before {
+			t.Error("the replay has evicted an object that was read twice")
+		}
+	})
 }
 
 func TestAReaderKeepsNoDeletedObject(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -57,6 +58,8 @@ type distant struct {
 	objects *cold.Reader
 	spans   map[stream.Name][]stream.Span
 	random  []byte // each span has a prefix of it
+
+	compress bool // write compresses its objects
 }
 
 const (
@@ -100,6 +103,9 @@ func (d *distant) write(name stream.Name, objects int, size, others uint64) {
 		o, err := coldobject.Build(nil, id, ranges)
 		if err != nil {
 			d.t.Fatal(err)
+		}
+		if d.compress {
+			o.Compress()
 		}
 		d.stored.objects[id.Key()] = o.Parts
 		d.spans[name] = append(d.spans[name], stream.Span{From: from, To: from + size, Cold: &stream.Cold{Group: 1, Object: id.Object, Offset: others}})
@@ -317,6 +323,24 @@ func TestReadersOfOneStreamShareTheirLookups(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A compressed object is shorter than its spans. A request beyond its end would fail, and pause the
+// read-ahead.
+func TestNothingIsRequestedBeyondACompressedObject(t *testing.T) {
+	onDistant(t, smallCache, func(d *distant) {
+		const objects, size = 8, 2_000_000
+		for i := range d.random[:size] {
+			d.random[i] &= 1
+		}
+		d.compress = true
+		d.write("s", objects, size, 0)
+		d.read("s", 0, store.ReadRequest{Max: wholeStream})
+		all := d.requests()
+		if len(all) > objects+2 || slices.ContainsFunc(all, func(r objstoretest.Request) bool { return r.Bytes == 0 }) {
+			t.Errorf("%d requests in %d waves for %d objects, or empty responses", len(all), all.Waves(), objects)
+		}
+	})
 }
 
 // The limits are what release 0.7 fetches, whose cache grows its requests in the same way.
