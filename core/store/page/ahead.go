@@ -99,8 +99,9 @@ func (r *Reader) announce(ctx context.Context, current *stream.Span) {
 	a := &r.ahead
 	at := a.rest.From
 	a.dropPassed()
-	if len(a.spans) == 0 || at >= a.locateAt || !a.probing && *a.spans[0].Cold != *current.Cold { // or the bytes have moved
-		r.locate(ctx)
+	moved := len(a.spans) > 0 && !a.probing && *a.spans[0].Cold != *current.Cold
+	if len(a.spans) == 0 || at >= a.locateAt || moved {
+		r.locate(ctx, moved)
 	}
 	a.wantAt = at + stepBytes
 	if len(a.spans) > stepSpans {
@@ -128,11 +129,11 @@ func (a *readAhead) dropPassed() {
 	}
 }
 
-// locate finds the cold spans from the reader's position on.
-func (r *Reader) locate(ctx context.Context) {
+// locate finds the cold spans from the reader's position on. again is as in Range.
+func (r *Reader) locate(ctx context.Context, again bool) {
 	a := &r.ahead
 	of := a.rest
-	of.To = min(of.To, of.From+locateBytes)
+	of.To, of.Again = min(of.To, of.From+locateBytes), again
 	a.spans, a.locateAt = r.appendCold(ctx, nil, of), of.From+locateBytes/3
 	n := len(a.spans)
 	if n == locateSpans {
@@ -159,7 +160,9 @@ func (r *Reader) appendCold(ctx context.Context, spans []stream.Span, of Range) 
 		case len(spans) == locateSpans:
 			return spans
 		case s.Inherited != nil:
-			spans = r.appendCold(ctx, spans, Range{Name: s.Inherited.Source, ID: s.Inherited.SourceID, From: s.From, To: s.To, Ahead: true})
+			spans = r.appendCold(ctx, spans, Range{
+				Name: s.Inherited.Source, ID: s.Inherited.SourceID, From: s.From, To: s.To, Ahead: true, Again: of.Again,
+			})
 		case s.Cold != nil:
 			spans = append(spans, s)
 		}

@@ -343,6 +343,40 @@ func TestNothingIsRequestedBeyondACompressedObject(t *testing.T) {
 	})
 }
 
+// remembering plans ahead with old locations until it is told that they may be stale, like the
+// planner for a group on another node.
+type remembering struct {
+	*distant
+	old *distant
+}
+
+func (p *remembering) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
+	if r.Ahead && r.Again {
+		p.old = p.distant
+	}
+	if r.Ahead {
+		return p.old.Plan(ctx, r)
+	}
+	return p.distant.Plan(ctx, r)
+}
+
+func TestReadAheadFollowsBytesThatHaveMoved(t *testing.T) {
+	onDistant(t, ampleCache, func(d *distant) {
+		const objects, size = 3, 2_000_000
+		old := *d
+		old.spans = make(map[stream.Name][]stream.Span)
+		old.write("s", objects, size, 0)
+		d.write("s", objects, size, 0)
+		c := d.open("s", 0, store.ReadRequest{Max: wholeStream})
+		defer c.pages.Close()
+		c.pages.Planner = &remembering{d, &old}
+		c.readTo(wholeStream)
+		if n := len(d.requests()); n > 4*objects {
+			t.Errorf("%d requests for %d objects", n, objects)
+		}
+	})
+}
+
 // The limits are what release 0.7 fetches, whose cache grows its requests in the same way.
 func TestOnePageFetchesLittle(t *testing.T) {
 	for size, chunks := range map[uint64]int64{1000: 1, 100_000: 1, 1_000_000: 21} {
