@@ -28,9 +28,9 @@ type ReadAhead interface {
 type Part struct {
 	Key            string
 	Offset, Length int64 // a negative Offset means that many bytes at the end of the object
-	// If Locate is set, the range begins with the object's header, of Header bytes, from which Locate
-	// computes the range that will be read. The rest is a guess, and gets no request of its own.
-	// Locate must not block or use the store, and may be called on any goroutine.
+	// If Locate is set, the range begins with the object's header, of Header bytes, from which
+	// Locate computes the range that will be read. The rest is a guess, and gets no request of its
+	// own. Locate must not block or use the store, and may be called on any goroutine.
 	Header int64
 	Locate func(header []byte) (offset, length int64)
 }

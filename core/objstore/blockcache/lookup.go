@@ -30,7 +30,7 @@ func (r *reader) look(p *objstore.Part) {
 	c, of := r.cache, subject{p.Key, p.Header}
 	l := c.lookups[of]
 	if l == nil {
-		if int64(len(c.lookups)) > c.budget/chunkBytes { // there is no memory for what more would locate
+		if int64(len(c.lookups)) > c.budget/chunkBytes { // more parts would not fit into memory
 			return
 		}
 		ctx, cancel := context.WithCancel(r.ctx)
