@@ -81,7 +81,7 @@ func BenchmarkChat(b *testing.B) {
 			slowdown = 2 // it would give up on a slower store, and ask the node
 		}
 		c := r.measure(slowdown, url, read.read)
-		record(b, read.run, target, c.figures()...)
+		c.record(b, read.run, target)
 		if c.objects < read.objects {
 			b.Errorf("%s at the %s read %d objects, want at least %d", read.run, target, c.objects, read.objects)
 		}

@@ -30,7 +30,7 @@ func BenchmarkLarge(b *testing.B) {
 	r.evict()
 	measure := func(run string, slowdown float64, read reader, size float64) {
 		c := r.measure(slowdown, r.node.URL(), read)
-		record(b, run, "node", c.figures(figure{"rate", size / 1e6 / c.elapsed.Seconds(), "MB/s"}, figure{"fetched / read", float64(c.bytes) / size, ""})...)
+		c.record(b, run, "node", figure{"rate", size / 1e6 / c.elapsed.Seconds(), "MB/s"}, figure{"fetched / read", float64(c.bytes) / size, ""})
 		if float64(c.bytes) < 0.99*size { // an abandoned read may have cached a few blocks
 			b.Errorf("%s fetched only %d bytes", run, c.bytes)
 		}

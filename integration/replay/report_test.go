@@ -27,7 +27,11 @@ func record(b *testing.B, run, target string, figures ...figure) {
 	fmt.Printf("  %-26s %s\n", run+", "+target, strings.Join(words, ", "))
 	report, err := json.Marshal(map[string]any{"results": []any{map[string]any{"target": target, "figures": figures}}})
 	check(b, err)
-	check(b, os.WriteFile(filepath.Join(setting(b, "REPLAY_REPORTS"), "replay-"+run+"."+target+".json"), report, 0o644))
+	check(b, os.WriteFile(reportPath(b, run, target)+".json", report, 0o644))
+}
+
+func reportPath(b *testing.B, run, target string) string {
+	return filepath.Join(setting(b, "REPLAY_REPORTS"), "replay-"+run+"."+target)
 }
 
 // setting returns a variable that integration/bench/parts.sh sets.

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -145,6 +146,7 @@ func (r *rig) startFunction() (url string, stop func()) {
 type cost struct {
 	waves, requests, bytes, objects int
 	elapsed                         time.Duration // divided by the slowdown
+	trace                           []byte        // a line for each request
 }
 
 // measure runs a read. A slowdown above 1 makes the time of the processes matter less.
@@ -159,6 +161,8 @@ func (r *rig) measure(slowdown float64, url string, read reader) cost {
 	c := cost{waves: waves(log, finished), requests: len(log), elapsed: time.Duration(float64(finished.Sub(begun)) / slowdown)}
 	for _, request := range log {
 		c.bytes += request.bytes
+		c.trace = fmt.Appendf(c.trace, "%6d to %6d ms %9d B %s\n",
+			request.begun.Sub(begun).Milliseconds(), max(request.end.Sub(begun).Milliseconds(), -1), request.bytes, request.path)
 		if isCold(request.path) {
 			objects[request.path] = true
 		}
@@ -167,9 +171,11 @@ func (r *rig) measure(slowdown float64, url string, read reader) cost {
 	return c
 }
 
-func (c cost) figures(more ...figure) []figure {
-	return append([]figure{
+// record saves the figures, and beside them the requests, which explain a missed goal.
+func (c cost) record(b *testing.B, run, target string, more ...figure) {
+	check(b, os.WriteFile(reportPath(b, run, target)+".log", c.trace, 0o644))
+	record(b, run, target, append([]figure{
 		{"waves", float64(c.waves), ""}, {"requests", float64(c.requests), ""}, {"objects", float64(c.objects), ""},
 		{"fetched", float64(c.bytes) / 1e6, "MB"}, {"time", c.elapsed.Seconds(), "s"},
-	}, more...)
+	}, more...)...)
 }
