@@ -90,11 +90,16 @@ func BenchmarkChat(b *testing.B) {
 		measure("node", r.chill(), read)
 	}
 	r.chill()
-	w.json("7-new", w.tokens(100))
-	reads = slices.Insert(reads, 0, reopening{"first-token", []string{"edge"}, 0, events("7-new", w.messages["7-new"])})
 	var edges []*harness.Server
 	for range at("edge") {
 		edges = append(edges, r.startEdge())
+	}
+	if len(edges) > 0 {
+		edge := r.startEdge()
+		time.Sleep(time.Until(r.trusted))
+		w.json("7-new", w.tokens(100)) // only now, so that no flush has it
+		measure("edge", edge.URL(), reopening{run: "first-token", read: events("7-new", w.messages["7-new"])})
+		edge.Kill()
 	}
 	for _, read := range at("function") {
 		r.chill()
