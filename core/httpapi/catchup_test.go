@@ -168,3 +168,57 @@ func TestAnInboxStartsItsReadsTogether(t *testing.T) {
 		})
 	}
 }
+
+func TestStalledListsShareTheirLimits(t *testing.T) {
+	const lists, streams, shared = 20, 16, 16 // shared: of each limit, with 4 MiB for responses
+	synctest.Test(t, func(t *testing.T) {
+		st, data := httpapitest.New(), []byte(strings.Repeat(`"`+strings.Repeat("x", 997)+"\"\n", 140))
+		st.Piece = 32 << 10 // less than a page, so that the search for its end has to fetch
+		var names []string
+		for i := range streams {
+			names = append(names, fmt.Sprint(i))
+			c := stream.Command{Op: stream.OpCreate, Name: nameOf(names[i]), ContentType: "application/json", Data: data, Expiry: stream.Forever()}
+			if _, err := st.Create(t.Context(), &c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		var fetches atomic.Int64
+		answer := make(chan struct{})
+		st.Before = func(op string, _ stream.Name) error {
+			if op == "fetch" {
+				fetches.Add(1)
+				<-answer
+			}
+			return nil
+		}
+		h := newHandler(st, func(o *Options) { o.Answers = 4 << 20 })
+		for round := range 2 { // the first round leaves all of the limits to the second
+			var leaves []func()
+			for range lists {
+				_, leave := readSlowly(t, h, http.MethodPost, followPath, listOf(names...))
+				leaves = append(leaves, leave)
+			}
+			time.Sleep(time.Second)
+			if got := fetches.Load(); got != shared {
+				t.Errorf("round %d: %d pieces are being fetched without a reservation", round, got)
+			}
+			if got := st.Sources(); got < lists+shared || got > lists+2*shared { // with early reads
+				t.Errorf("round %d: %d reads are in progress", round, got)
+			}
+			close(answer)
+			time.Sleep(time.Minute)
+			if got := st.Sources(); got > lists+shared {
+				t.Errorf("round %d: stalled lists keep %d sources", round, got)
+			}
+			for _, leave := range leaves {
+				leave()
+			}
+			time.Sleep(time.Minute)
+			if m := h.reads.pages.responses; m.all.Free() != m.all.Size() || st.Sources() != 0 {
+				t.Errorf("round %d: memory or pages are not released", round)
+			}
+			fetches.Store(0)
+			answer = make(chan struct{})
+		}
+	})
+}

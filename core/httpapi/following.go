@@ -27,7 +27,7 @@ const maxFollowList = 4 << 20
 func newFollowServer(o *Options) *follow.Server {
 	return follow.New(follow.Options{
 		Feed: o.Changes, Reader: o.Reader, Present: o.Present, Lister: o.Buckets, Awareness: o.Awareness, Heartbeat: o.Heartbeat, Queued: o.Queued,
-		EarlyBytes: o.Answers / 4,
+		ReadBytes: o.Answers / 4,
 		Explain: func(name stream.Name, err error) follow.Problem {
 			if errors.Is(err, access.ErrHidden) || isUnknownToEarlierNode(name, err, o.Level) {
 				err = asNotFound(err)

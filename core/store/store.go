@@ -79,6 +79,16 @@ type ReadRequest struct {
 	// CatchUp is set by CatchUp.Read: the client reads on to the tail. A Reader that wraps another one passes it on with reads of
 	// the same stream, one at a time.
 	CatchUp *CatchUp
+
+	// Searches, unless nil, limits the reads that fetch bytes to find the end of their page. They do
+	// so before the caller knows the page's size, and so before it can reserve memory for it.
+	Searches Limiter
+}
+
+// Limiter limits how many operations run at a time.
+type Limiter interface {
+	// Acquire waits until another operation may run. The caller calls release when that has ended.
+	Acquire(ctx context.Context) (release func(), err error)
 }
 
 // StartMayMove reports whether r may begin later now than it does in an older state of the stream. Nodes tell readers of

@@ -53,7 +53,7 @@ type Problem struct {
 	Temporary bool   `json:"-"` // the same read may succeed soon
 }
 
-// Options configure a Server. All but Queued and EarlyBytes are required.
+// Options configure a Server. All but Queued and ReadBytes are required.
 type Options struct {
 	Feed      Feed
 	Reader    store.Reader // reads pages; its state may be outdated
@@ -64,8 +64,9 @@ type Options struct {
 
 	Heartbeat time.Duration // longest silence on a connection
 	Queued    int64         // bytes of changes that wait to be sent to all requests; default 64 MiB
-	// EarlyBytes limits the pages of all requests that are read beyond each one's own limit, when it begins (see maxEarlyReads).
-	EarlyBytes int64
+	// ReadBytes sizes each of the limits that the reads of all lists share: on early reads, further
+	// reads, searches and catch-ups.
+	ReadBytes int64
 }
 
 // Client connects one request to the HTTP layer; each request has its own. It holds the callbacks through which the
@@ -142,16 +143,39 @@ type Server struct {
 	options Options
 	queued  *fair.Budget // bytes
 	turns   *fair.Budget
-	early   *quota.Counter // early reads
 	buffers buffer.Pool
+
+	early    *quota.Counter // early reads
+	further  *quota.Counter // running reads beyond each list's own
+	catchUps *quota.Counter // beyond each list's first
+	searches *fair.Budget   // see store.ReadRequest.Searches
 }
 
 // New returns a Server with the given options.
 func New(o Options) *Server {
+	pages := o.ReadBytes / turnBytes
 	return &Server{
 		options: o, queued: fair.New(cmp.Or(o.Queued, maxAllQueued)), turns: fair.New(maxTurns),
-		early: quota.NewCounter(min(max(o.EarlyBytes/turnBytes, 1), maxAllEarlyReads)),
+		early:    quota.NewCounter(min(max(pages, 1), maxAllEarlyReads)),
+		further:  quota.NewCounter(max(pages, maxReads)),
+		catchUps: quota.NewCounter(max(pages, maxCatchUps)),
+		searches: fair.New(max(o.ReadBytes/store.PieceBytes, maxReads)),
 	}
+}
+
+// searchLimiter implements store.Limiter with one client's fair share of Server.searches.
+type searchLimiter struct {
+	budget *fair.Budget
+	client string
+}
+
+// Acquire implements store.Limiter.
+func (l *searchLimiter) Acquire(ctx context.Context) (func(), error) {
+	claim := l.budget.Claim(l.client, nil)
+	if !claim.Grow(ctx, 1, fair.NeverEvict) {
+		return nil, ctx.Err()
+	}
+	return claim.Release, nil
 }
 
 // inTurn runs the read callback under the server's limit of maxTurns concurrent reads. At that limit it waits for its

@@ -172,18 +172,23 @@ func (l *List) checkAll(ctx context.Context) {
 	}
 }
 
-// startReads starts queued reads, up to maxReads.
+// startReads starts queued reads, as far as there is room for them.
 func (l *List) startReads(ctx context.Context) {
-	for c := l.reads.next(); c != nil && ctx.Err() == nil; c = l.reads.next() {
-		if c.phase != queued { // the stream was dropped while it was queued
-			continue
-		}
-		c.phase = idle
-		if l.mayRead(c) {
-			c.phase, c.again = reading, false
-			l.reads.start(ctx, c)
-		}
+	for ctx.Err() == nil && l.reads.startNext(ctx, l.beginRead) {
 	}
+}
+
+// beginRead reports whether a dequeued stream is still to be read, and if so marks it as being read.
+func (l *List) beginRead(c *cursor) bool {
+	if c.phase != queued { // the stream was dropped while it was queued
+		return false
+	}
+	c.phase = idle
+	if !l.mayRead(c) {
+		return false
+	}
+	c.phase, c.again = reading, false
+	return true
 }
 
 // startEarlyReads starts the first reads that startReads has left, as far as there is room for them.

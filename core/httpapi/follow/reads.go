@@ -17,8 +17,12 @@ const (
 	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
 	maxReads = 16
 
+	// ownReads is how many of these need no room in Server.further. Only a stream that has just
+	// changed may take the last one, so that it does not wait for a slow read of a backlog.
+	ownReads = 2
+
 	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once for a group's leader and for
-	// the object store. They count against Options.EarlyBytes instead of maxReads and maxTurns.
+	// the object store. They count against Options.ReadBytes instead of maxReads and maxTurns.
 	maxEarlyReads = 256
 
 	// maxCatchUps is the most streams of one request that keep a store.CatchUp, and so what it has read ahead, between their turns.
@@ -37,6 +41,7 @@ type reads struct {
 	changed, backlog []*cursor
 	backlogFirst     bool
 	running          int // without early reads
+	runningOwn       int // see ownReads
 	runningEarly     int
 	catchUps         int
 }
@@ -48,6 +53,7 @@ type result struct {
 	release func()
 	pages   *store.CatchUp // may be nil
 	early   bool
+	own     bool // see ownReads
 
 	err    error
 	resume *stream.Offset // where the client could continue after err; may be nil
@@ -57,38 +63,57 @@ func newReads(s *Server, client *Client) reads {
 	return reads{server: s, client: client, results: make(chan result, maxReads)}
 }
 
-// next dequeues the next stream to read, taking from rs.changed and rs.backlog in turn. It returns nil if both queues
-// are empty, or if maxReads reads are already in progress.
-func (rs *reads) next() *cursor {
+// startNext begins the read of the next stream that wanted accepts, taking from rs.changed and
+// rs.backlog in turn. It returns false if both are empty, or if there is no room for another read.
+// In that case a read is in progress, after whose result the caller tries again.
+func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool {
 	if rs.running == maxReads || len(rs.changed)+len(rs.backlog) == 0 {
-		return nil
+		return false
 	}
-	queue := &rs.changed
-	rs.backlogFirst = !rs.backlogFirst
-	if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
-		queue = &rs.backlog
+	own, queue := rs.runningOwn == 0, &rs.changed
+	switch {
+	case own || rs.server.further.Take(1, 0):
+		rs.backlogFirst = !rs.backlogFirst
+		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
+			queue = &rs.backlog
+		}
+	case rs.runningOwn < ownReads && len(rs.changed) > 0:
+		own = true
+	default:
+		return false
 	}
 	c := (*queue)[0]
 	*queue = (*queue)[1:]
 	if len(*queue) == 0 {
 		*queue = nil
 	}
-	return c
+	if wanted(c) {
+		rs.start(ctx, c, own)
+	} else if !own {
+		rs.server.further.Release(1)
+	}
+	return true
 }
 
 // start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
-func (rs *reads) start(ctx context.Context, c *cursor) {
+func (rs *reads) start(ctx context.Context, c *cursor, own bool) {
 	rs.running++
-	if c.pages == nil && rs.catchUps < maxCatchUps {
+	if own {
+		rs.runningOwn++
+	}
+	if c.pages == nil && rs.catchUps < maxCatchUps && (rs.catchUps == 0 || rs.server.catchUps.Take(1, 0)) {
 		c.pages = new(store.CatchUp)
 		rs.catchUps++
 	}
-	start, id, r := c.Start, c.id, result{cursor: c, pages: c.pages}
+	start, id, r := c.Start, c.id, result{cursor: c, pages: c.pages, own: own}
 	c.pages, c.interrupted = nil, false
 	go func() {
 		r.err = rs.server.inTurn(ctx, rs.client, func() error { return rs.read(ctx, &start, id, &r) })
 		if r.err != nil {
 			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
+		}
+		if !own { // from here on Client.Load accounts for the page, however slow the client is
+			rs.server.further.Release(1)
 		}
 		rs.results <- r
 	}()
@@ -131,6 +156,9 @@ func (rs *reads) finish(r *result) {
 		return
 	}
 	rs.running--
+	if r.own {
+		rs.runningOwn--
+	}
 	c := r.cursor
 	if c.pages = r.pages; r.err != nil || r.page.AtTail || c.interrupted || c.phase == done {
 		rs.endCatchUp(c)
@@ -144,7 +172,9 @@ func (rs *reads) endCatchUp(c *cursor) {
 	if c.pages != nil {
 		c.pages.Close()
 		c.pages = nil
-		rs.catchUps--
+		if rs.catchUps--; rs.catchUps > 0 {
+			rs.server.catchUps.Release(1)
+		}
 	}
 }
 
@@ -168,10 +198,12 @@ func (rs *reads) abandon(cursors []*cursor) {
 // first read. If the stream now has another incarnation, it was deleted and created again, and read returns
 // stream.ErrNotFound.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
+	q := s.request()
+	q.Searches = &searchLimiter{rs.server.searches, rs.client.Name}
 	if reader := rs.server.options.Reader; r.pages != nil {
-		r.page, err = r.pages.Read(ctx, reader, s.Name, s.request())
+		r.page, err = r.pages.Read(ctx, reader, s.Name, q)
 	} else {
-		r.page, err = reader.Read(ctx, s.Name, s.request())
+		r.page, err = reader.Read(ctx, s.Name, q)
 	}
 	if err != nil {
 		return err

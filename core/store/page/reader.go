@@ -306,9 +306,23 @@ func New(ctx context.Context, first *stream.Plan, r store.ReadRequest, rest func
 	if !whole {
 		source = rest()
 	}
-	page, err := store.NewPage(ctx, first.Info, start(&first.Info, &r), piece, source, max(r.Max, 1))
+	from := start(&first.Info, &r)
+	if source != nil && r.Searches != nil && piece.Size() < r.Max && needsSearch(&first.Info, from, r.Max) {
+		release, err := r.Searches.Acquire(ctx)
+		if err != nil {
+			source.Close()
+			return nil, err
+		}
+		defer release()
+	}
+	page, err := store.NewPage(ctx, first.Info, from, piece, source, max(r.Max, 1))
 	if err != nil && source != nil {
 		source.Close()
 	}
 	return page, err
+}
+
+// needsSearch reports whether the end of a page of at most limit bytes depends on those bytes.
+func needsSearch(info *stream.Info, from, limit uint64) bool {
+	return info.Tail-from > limit && (info.JSON || stream.IsText(info.ContentType))
 }
