@@ -78,6 +78,7 @@ type Cache struct {
 	lru        slru[*window]       // loaded windows only
 	used       int64               // bytes of memory
 	held       int64               // the part of used that readers hold
+	spareInUse bool                // a hedge has memory beyond the budget
 	readers    map[*reader]bool    // the active ones
 	lookups    map[subject]*lookup // in progress
 	maxChunks  int64               // upper bound on the numbers of cached chunks, exclusive
@@ -111,6 +112,7 @@ func Open(store objstore.Store, o Options) (*Cache, error) {
 		lookups: make(map[subject]*lookup),
 		sizes:   make(map[string]int64), triggers: make(map[chunk]trigger), carried: make(map[string]int64),
 	}
+	c.hedges.credit = hedgeFirst * hedgeOneIn
 	c.buffers.largest = c.window*chunkBytes + padding
 	if o.Disk < slotBytes {
 		return c, nil

@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"math/bits"
 	"slices"
 	"sync"
 	"time"
 
+	"ursula/core/base/ask"
 	"ursula/core/objstore"
 )
 
@@ -137,18 +137,18 @@ func (c *Cache) fetch(ctx context.Context, w *window) ([]byte, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // of the slower request, if there were two
 	answers, began := make(chan response, 2), time.Now()
-	ask := func() {
+	send := func() {
 		c.count.Requests.Add(1)
 		c.tasks.Go(func() { answers <- c.getWindow(ctx, w) })
 	}
 	slow := time.NewTimer(c.hedges.delay(w.length))
 	defer slow.Stop()
-	ask()
+	send()
 	var a response
 	select {
 	case a = <-answers:
 	case <-slow.C:
-		a = c.hedge(w.length, ask, answers)
+		a = c.hedge(w.length, send, answers)
 	}
 	if a.err == nil {
 		c.hedges.observe(w.length, time.Since(began))
@@ -158,14 +158,15 @@ func (c *Cache) fetch(ctx context.Context, w *window) ([]byte, error) {
 }
 
 // hedge sends a second request if the budget allows, and returns the first successful response.
-func (c *Cache) hedge(length int64, ask func(), answers <-chan response) response {
+func (c *Cache) hedge(length int64, send func(), answers <-chan response) response {
 	space := c.buffers.space(length)
-	if !c.mayHedge(space) {
+	ok, spare := c.beginHedge(space)
+	if !ok {
 		return <-answers
 	}
-	defer c.release(space)
+	defer c.endHedge(space, spare)
 	c.count.Hedges.Add(1)
-	ask()
+	send()
 	first := <-answers
 	if first.err != nil {
 		if second := <-answers; second.err == nil {
@@ -175,19 +176,35 @@ func (c *Cache) hedge(length int64, ask func(), answers <-chan response) respons
 	return first
 }
 
-func (c *Cache) mayHedge(space int64) bool {
+// beginHedge takes the credit and the memory for a hedge. Read-ahead can fill the memory with
+// windows that wait behind the slow one, so one hedge at a time may use spare memory, beyond the
+// budget.
+func (c *Cache) beginHedge(space int64) (ok, spare bool) {
 	if !c.hedges.spend() {
-		return false
+		return false, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.closed && c.reserve(space, true)
+	switch {
+	case c.closed:
+		return false, false
+	case c.reserve(space, true):
+		return true, false
+	case c.spareInUse:
+		return false, false
+	}
+	c.spareInUse = true
+	return true, true
 }
 
-func (c *Cache) release(space int64) {
+func (c *Cache) endHedge(space int64, spare bool) {
 	c.mu.Lock()
-	c.used -= space
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	if spare {
+		c.spareInUse = false
+	} else {
+		c.used -= space
+	}
 }
 
 func (c *Cache) getWindow(ctx context.Context, w *window) response {
@@ -207,8 +224,10 @@ func (c *Cache) getWindow(ctx context.Context, w *window) response {
 }
 
 const (
-	hedgeOneIn = 20 // at most one request in this many is hedged
-	hedgeBurst = 5  // maximum burst of hedges
+	hedgeOneIn = 20      // at most one request in this many is hedged
+	hedgeBurst = 5       // maximum burst of hedges
+	hedgeFirst = 2       // hedges that a new cache may send before it has earned any
+	slowRate   = 8 << 20 // bytes a second: about a tenth of what one request gets from S3
 	samples    = 100
 	classes    = 7 // by the length of a window: one chunk, up to 3, up to 7, ...
 )
@@ -228,13 +247,14 @@ type recent struct {
 
 // delay counts a request, and returns how long to wait before hedging it: 1.5 times the 95th percentile. Without that
 // margin, the credit would be spent on responses that are about to arrive.
+// Until there are enough samples, it returns a time that a healthy store hardly ever takes.
 func (h *hedges) delay(length int64) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.credit = min(h.credit+1, hedgeBurst*hedgeOneIn)
 	times := slices.Clone(h.recent[class(length)].times)
 	if len(times) < hedgeOneIn {
-		return math.MaxInt64
+		return ask.HedgeDelay + time.Duration(length)*time.Second/slowRate
 	}
 	slices.Sort(times)
 	return times[len(times)*(hedgeOneIn-1)/hedgeOneIn] * 3 / 2

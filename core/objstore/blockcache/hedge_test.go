@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/base/backoff"
 	"ursula/core/objstore/blockcache"
 )
 
@@ -99,6 +100,74 @@ func TestTheErrorOfAHedgeIsNotTheAnswer(t *testing.T) {
 		}
 		if _, err := c.Get(t.Context(), "a.x", make([]byte, 1000), 0); err != nil || c.Stats().Hedges != 1 {
 			t.Errorf("Get = %v, with %d hedges", err, c.Stats().Hedges)
+		}
+	})
+}
+
+// TestTheFirstRequestIsHedged has a new cache, without samples or earned credit.
+func TestTheFirstRequestIsHedged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		c := open(t, s, blockcache.Options{})
+		s.fill("a.x", 1000)
+		s.before = func(ctx context.Context, r request) error {
+			if r.number == 1 {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if n, err := c.Get(ctx, "a.x", make([]byte, 1000), 0); n != 1000 || err != nil {
+			t.Errorf("Get = %d, %v", n, err)
+		}
+	})
+}
+
+// TestOneHedgeMayExceedFullMemory has the memory filled with requests that hang, twice.
+func TestOneHedgeMayExceedFullMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		c := open(t, s, blockcache.Options{Memory: 9 * block}) // for two windows
+		s.fill("a.x", 4*block)
+		s.fill("b.x", 4*block)
+		for round := 1; round <= 2; round++ {
+			usual(t, s, c, 20) // earns a hedge
+			s.set(func(ctx context.Context, _ request) error {
+				<-ctx.Done()
+				return ctx.Err()
+			})
+			before := len(s.sent())
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			for _, key := range []string{"a.x", "b.x"} {
+				go func() { _, _ = c.Get(ctx, key, make([]byte, 1), 0) }()
+			}
+			<-ctx.Done()
+			cancel()
+			synctest.Wait()
+			if sent, got := len(s.sent())-before, c.Stats(); sent != 3 || int(got.Hedges) != round {
+				t.Errorf("round %d: %d requests, %+v", round, sent, got)
+			}
+		}
+	})
+}
+
+// TestAStoreThatIsSlowFromTheStartGetsFewHedges has each response take longer than the first delay.
+func TestAStoreThatIsSlowFromTheStartGetsFewHedges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		c := open(t, s, blockcache.Options{})
+		s.before = func(ctx context.Context, _ request) error { return backoff.Sleep(ctx, 5*time.Second) }
+		const reads = 100
+		for i := range reads {
+			key := fmt.Sprintf("slow/%d.x", i)
+			s.fill(key, 1000)
+			if _, err := c.Get(t.Context(), key, make([]byte, 1000), 0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if sent := len(s.sent()); sent > reads+reads/20 {
+			t.Errorf("%d requests for %d reads", sent, reads)
 		}
 	})
 }
