@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	maxInFlight   = 64               // calls, not counting a trial call
+	maxInFlight   = 64               // calls, not counting trial calls
 	maxFailures   = 3                // consecutive failures that open the breaker
 	maxTrialPause = 15 * time.Second // between trial calls
+	trialPatience = 2 * time.Second  // how long a trial without an answer delays the next, at first
 )
 
 // breaker is a circuit breaker. It protects a store that fails or hangs, and the callers that would wait for it.
@@ -22,6 +23,9 @@ const (
 // While it is open, it rejects all calls except for a trial: the next call after a pause that grows to
 // maxTrialPause. The first trial that gets an answer closes it. A store that is down for five minutes
 // therefore gets fewer than 100 calls, however many readers there are.
+//
+// A trial that hangs delays the next by trialPatience, which doubles with each trial in flight, up
+// to maxTrialPause.
 type breaker struct {
 	log   *slog.Logger
 	slots chan struct{} // one element for each call in flight, except a trial
@@ -35,7 +39,8 @@ type breaker struct {
 	rejection error // nil while it is closed
 	pauses    backoff.Backoff
 	nextTrial time.Time
-	trying    bool // a trial is in flight
+	trials    int       // in flight
+	overdue   time.Time // when the latest of them stops delaying the next
 }
 
 // period is an interval in which the breaker stays open, or stays closed. An outcome counts only if its call began
@@ -95,10 +100,11 @@ func (b *breaker) admit(now time.Time) (permit, error) {
 	if b.rejection == nil {
 		return permit{period: b.period}, nil
 	}
-	if b.trying || now.Before(b.nextTrial) {
+	if b.trials > 0 && now.Before(b.overdue) || now.Before(b.nextTrial) {
 		return permit{}, b.rejection
 	}
-	b.trying = true
+	b.overdue = now.Add(min(trialPatience<<min(b.trials, 8), maxTrialPause))
+	b.trials++
 	return permit{period: b.period, trial: true}, nil
 }
 
@@ -120,11 +126,13 @@ func (b *breaker) release(p permit, v verdict, err error) {
 
 // record updates the state, and reports whether the breaker opened or closed. b.mu is held.
 func (b *breaker) record(v verdict, err error) bool {
-	b.trying = false
 	wasOpen := b.rejection != nil
+	if wasOpen { // only trials begin in such a period
+		b.trials--
+	}
 	switch v {
 	case success:
-		b.failures, b.rejection = 0, nil
+		b.failures, b.trials, b.rejection = 0, 0, nil
 		b.pauses.Reset()
 	case failure:
 		b.fail(time.Now(), err)

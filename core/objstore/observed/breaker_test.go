@@ -179,3 +179,31 @@ func TestUnavailableStoreIsNotListed(t *testing.T) {
 		t.Errorf("listed %v", errs)
 	}
 }
+
+// TestAHungTrialDoesNotProlongAnOutage has the store recover while a trial hangs.
+func TestAHungTrialDoesNotProlongAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(refuses)
+		b := withBreaker(s)
+		var hung sync.WaitGroup
+		defer hung.Wait()
+		for outage := range 3 {
+			s.behave(refuses)
+			for range 3 {
+				_ = get(t.Context(), b)
+			}
+			s.behave(hangs)
+			time.Sleep(2 * time.Second)
+			hung.Go(func() { _ = get(t.Context(), b) })
+			synctest.Wait()
+			s.behave(works)
+			if err := get(t.Context(), b); !errors.Is(err, objstore.ErrUnavailable) {
+				t.Errorf("outage %d: right after a trial began: %v", outage, err)
+			}
+			time.Sleep(2 * time.Second)
+			if err := get(t.Context(), b); err != nil {
+				t.Errorf("outage %d: %v", outage, err)
+			}
+		}
+	})
+}
