@@ -69,6 +69,7 @@ func (c *Cache) find(ctx context.Context, key string, offset int64, length int) 
 	}
 	guess := r == nil || r.paged // what will be read next
 	if guess {
+		c.keepFollowing(at)
 		c.fireTriggers(ctx, at)
 	}
 	w := c.windows[at]

@@ -223,6 +223,20 @@ func (c *Cache) begin(ctx context.Context, first chunk, chunks int64) *window {
 	return w
 }
 
+// keepFollowing renews the protection of the windows that a trigger has loaded after a chunk, whose
+// reader is evidently still there. The caller holds c.mu.
+func (c *Cache) keepFollowing(at chunk) {
+	w := c.windows[at]
+	for range 2 { // triggers are no further ahead
+		if w == nil {
+			return
+		}
+		if w = c.windows[w.first.plus(w.chunks)]; w != nil && w.read == 0 && !w.announced {
+			w.keptUntil = time.Now().Add(keepGuessed)
+		}
+	}
+}
+
 // fireTriggers starts the read-ahead for a chunk, if any. The caller holds c.mu.
 func (c *Cache) fireTriggers(ctx context.Context, at chunk) {
 	for m, ok := c.triggers[at]; ok; m, ok = c.triggers[at] {

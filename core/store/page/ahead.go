@@ -26,6 +26,7 @@ type readAhead struct {
 	objects *cold.Reader // nil if the Reader does not read ahead
 	cache   *cold.ReadAhead
 	paged   bool   // the client stops before the tail
+	several bool   // it has had more than one cold span
 	rest    Range  // from the reader's position to its horizon
 	end     uint64 // of the last piece
 	probing bool   // the current piece is beyond the position, as in the search for the end of a page
@@ -109,9 +110,10 @@ func (r *Reader) announce(ctx context.Context, current *stream.Span) {
 	}
 	spans := a.spans[:min(len(a.spans), wantSpans)]
 	// The cache recognizes a client that reads an object page by page, and makes requests that are
-	// larger than a page.
-	if a.paged && (len(spans) == 1 || len(spans) > 1 && spans[0].To-spans[0].From > stepBytes) {
-		spans = spans[1:]
+	// larger than a page. But a page with several spans announces each until it has been read, or
+	// the later ones would evict it.
+	if a.several = a.several || len(spans) > 1; a.paged && !a.several {
+		spans = nil
 	}
 	a.cache.WantSpans(ctx, spans, r.Records)
 }

@@ -428,3 +428,31 @@ func TestSlowReadersLeaveTheMemoryToOthers(t *testing.T) {
 		}
 	})
 }
+
+// In a small cache, what is read ahead competes with what is being read.
+func TestALoneReaderFetchesNothingTwice(t *testing.T) {
+	for name, row := range map[string]struct {
+		object, page uint64
+		pause        time.Duration // after each 500 kB
+	}{
+		"to the tail":              {3_000_000, wholeStream, 0},
+		"pages of several objects": {3_000_000, 16_000_000, 0},
+		"slow pages of an object":  {flushed, 1_000_000, 3 * time.Second},
+	} {
+		onDistant(t, smallCache, func(d *distant) {
+			const size = 24_000_000
+			d.write("s", int(size/row.object), row.object, 0)
+			for at := uint64(0); at < size; at += row.page {
+				c := d.open("s", at, store.ReadRequest{Max: row.page})
+				for end := min(at+row.page, size); c.at < end && !t.Failed(); {
+					c.readTo(min(c.at+500_000, end))
+					time.Sleep(row.pause)
+				}
+				c.pages.Close()
+			}
+			if got := d.requests().Bytes(); got > size*101/100 {
+				t.Errorf("%s: %d bytes were fetched for %d", name, got, size)
+			}
+		})
+	}
+}
