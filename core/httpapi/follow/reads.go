@@ -17,10 +17,6 @@ const (
 	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
 	maxReads = 16
 
-	// ownReads is how many of these need no room in Server.further. Only a stream that has just
-	// changed may take the last one, so that it does not wait for a slow read of a backlog.
-	ownReads = 2
-
 	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once for a group's leader and for
 	// the object store. They count against Options.ReadBytes instead of maxReads and maxTurns.
 	maxEarlyReads = 256
@@ -41,9 +37,13 @@ type reads struct {
 	changed, backlog []*cursor
 	backlogFirst     bool
 	running          int // without early reads
-	runningOwn       int // see ownReads
 	runningEarly     int
 	catchUps         int
+
+	// Two reads need no room in Server.further; these say whether they are in progress. The first
+	// serves both queues in turn. The second serves only streams that have just changed, so that
+	// they do not wait for a slow read of a backlog.
+	ownFirst, ownSecond bool
 }
 
 type result struct {
@@ -53,7 +53,7 @@ type result struct {
 	release func()
 	pages   *store.CatchUp // may be nil
 	early   bool
-	own     bool // see ownReads
+	own     *bool // reads.ownFirst or reads.ownSecond; nil for other reads
 
 	err    error
 	resume *stream.Offset // where the client could continue after err; may be nil
@@ -70,15 +70,19 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 	if rs.running == maxReads || len(rs.changed)+len(rs.backlog) == 0 {
 		return false
 	}
-	own, queue := rs.runningOwn == 0, &rs.changed
+	var own *bool
+	if !rs.ownFirst {
+		own = &rs.ownFirst
+	}
+	queue := &rs.changed
 	switch {
-	case own || rs.server.further.Take(1, 0):
+	case own != nil || rs.server.further.Take(1, 0):
 		rs.backlogFirst = !rs.backlogFirst
 		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
 			queue = &rs.backlog
 		}
-	case rs.runningOwn < ownReads && len(rs.changed) > 0:
-		own = true
+	case !rs.ownSecond && len(rs.changed) > 0:
+		own = &rs.ownSecond
 	default:
 		return false
 	}
@@ -89,17 +93,17 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 	}
 	if wanted(c) {
 		rs.start(ctx, c, own)
-	} else if !own {
+	} else if own == nil {
 		rs.server.further.Release(1)
 	}
 	return true
 }
 
 // start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
-func (rs *reads) start(ctx context.Context, c *cursor, own bool) {
+func (rs *reads) start(ctx context.Context, c *cursor, own *bool) {
 	rs.running++
-	if own {
-		rs.runningOwn++
+	if own != nil {
+		*own = true
 	}
 	if c.pages == nil && rs.catchUps < maxCatchUps && (rs.catchUps == 0 || rs.server.catchUps.Take(1, 0)) {
 		c.pages = new(store.CatchUp)
@@ -112,7 +116,7 @@ func (rs *reads) start(ctx context.Context, c *cursor, own bool) {
 		if r.err != nil {
 			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
 		}
-		if !own { // from here on Client.Load accounts for the page, however slow the client is
+		if own == nil { // from here on Client.Load accounts for the page, however slow the client is
 			rs.server.further.Release(1)
 		}
 		rs.results <- r
@@ -156,8 +160,8 @@ func (rs *reads) finish(r *result) {
 		return
 	}
 	rs.running--
-	if r.own {
-		rs.runningOwn--
+	if r.own != nil {
+		*r.own = false
 	}
 	c := r.cursor
 	if c.pages = r.pages; r.err != nil || r.page.AtTail || c.interrupted || c.phase == done {
