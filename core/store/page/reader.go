@@ -116,6 +116,10 @@ func (p *piece) read(ctx context.Context, r *Range) error {
 	for spans := plan.Spans; len(spans) > 0 && err == nil && !p.full; {
 		ctx := ctx
 		if spans[0].Cold != nil {
+			waiting, _ := ctx.Value(searchKey{}).(*search)
+			if err := waiting.begin(ctx); err != nil {
+				return err
+			}
 			ctx = p.reader.reach(ctx, &spans[0])
 		}
 		if n := leadingSmall(spans); n > 1 {
@@ -308,21 +312,18 @@ func New(ctx context.Context, first *stream.Plan, r store.ReadRequest, rest func
 	}
 	from := start(&first.Info, &r)
 	if source != nil && r.Searches != nil && piece.Size() < r.Max && needsSearch(&first.Info, from, r.Max) {
-		release, err := r.Searches.Acquire(ctx)
-		if err != nil {
+		s := &search{limiter: r.Searches}
+		defer s.end()
+		if len(first.Spans) > 0 && first.Spans[0].Inherited != nil { // these may be in memory
+			ctx = context.WithValue(ctx, searchKey{}, s)
+		} else if err := s.begin(ctx); err != nil {
 			source.Close()
 			return nil, err
 		}
-		defer release()
 	}
 	page, err := store.NewPage(ctx, first.Info, from, piece, source, max(r.Max, 1))
 	if err != nil && source != nil {
 		source.Close()
 	}
 	return page, err
-}
-
-// needsSearch reports whether the end of a page of at most limit bytes depends on those bytes.
-func needsSearch(info *stream.Info, from, limit uint64) bool {
-	return info.Tail-from > limit && (info.JSON || stream.IsText(info.ContentType))
 }
