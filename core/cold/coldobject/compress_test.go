@@ -67,13 +67,13 @@ func TestOnlyTheFirstReadTakesAnotherRequest(t *testing.T) {
 	for _, object := range []memory{v2, v3} {
 		for first, want := range map[uint64]int{0: 1, block - 1: 1, 5 * block: 2} {
 			r, src := coldobject.NewReader(), &counted{memory: object}
-			for _, at := range []uint64{first, 3 * block, 0, 6 * block} {
+			for i, at := range []uint64{first, 3 * block, 0, 6 * block} {
 				from, size, known := r.StoredRange(id, at, 100)
 				src.requests = 0
 				if _, err := r.Read(t.Context(), src, id, at, 100, make([]byte, coldobject.Space(at, 100))); err != nil {
 					t.Fatal(err)
 				}
-				if src.requests != want || known != (want == 1) || known && (src.from != from || src.size != size) {
+				if src.requests != want || known != (i > 0) || want == 1 && (src.from != from || src.size != size) {
 					t.Errorf("%d bytes, at %d after %d: %d requests, want %d; the last for [%d, +%d), Place said [%d, +%d), %v",
 						len(object), at, first, src.requests, want, src.from, src.size, from, size, known)
 				}
