@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"time"
 
 	"ursula/core/node/replica"
 	"ursula/core/store"
@@ -56,7 +55,7 @@ func (r *reader) planOnHere(g *replica.Group, seen *stream.Info, q store.ReadReq
 // planOnRemote plans as the source does for a piece: cold bytes need no call, and others one that the leader answers alone. That
 // call also renews a sliding TTL.
 func (r *reader) planOnRemote(ctx context.Context, s *source, seen *stream.Info, q store.ReadRequest) (stream.Plan, bool) {
-	if at := seen.Expiry.ExpiresAt; at != 0 && time.Now().UnixMilli() >= at { // the leader decides
+	if at := seen.Expiry.ExpiresAt; at != 0 && s.group().Now() >= at { // the leader decides
 		return stream.Plan{}, false
 	}
 	plan, err := page.First(seen, q, r.pieceBytes, func(from uint64, limit int) (stream.Plan, error) {
