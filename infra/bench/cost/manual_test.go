@@ -252,6 +252,8 @@ func (m manual) costs() []passage {
 		phrase("continuous changes cost # a month", cents(m.Every(5, 3*m.S3Put))),
 		phrase("one PUT every 10 s, costs # a month. A GET every 10 s costs #", cents(m.Every(10, m.S3Put)), cents(m.Every(10, m.S3Get))),
 		phrase("for #, or # with a `--cold-interval` of 5 s", cents(m.Every(10, m.S3Get)), cents(m.Every(5, 3*m.S3Get))),
+		phrase("a GET for each heartbeat (#)", cents(m.Every(10, m.S3Get))),
+		phrase("usually two GETs, or # a month", cents(m.Every(300, 2*m.S3Get))),
 		phrase("with 30 backups thus costs about # a month, plus # for every", cents(m.Every(900, 3*m.S3Put+40*m.S3Get)), cents(m.Every(900, m.S3Put))),
 		phrase("takes # PUTs (#), and stores # TB, which cost # for each month",
 			about(puts), cents(puts*m.S3Put), fmt.Sprintf("%.1f", m.volume(1e6)/1e3), cents(m.volume(1e6)*m.S3GBMonth)),
