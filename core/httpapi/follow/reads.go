@@ -40,6 +40,11 @@ type reads struct {
 	runningEarly     int
 	catchUps         int
 
+	// withheld is how many of maxReads the list does without. It rises to all after a read that
+	// was refused, and falls by one with each success. Otherwise lists that lack memory for their
+	// pages would fill the queue for it, and read those pages again and again.
+	withheld int
+
 	// Two reads need no room in Server.further; these say whether they are in progress. The first
 	// serves both queues in turn. The second serves only streams that have just changed, so that
 	// they do not wait for a slow read of a backlog.
@@ -76,7 +81,7 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 	}
 	queue := &rs.changed
 	switch {
-	case own != nil || rs.server.further.Take(1, 0):
+	case own != nil || rs.running < maxReads-rs.withheld && rs.server.further.Take(1, 0):
 		rs.backlogFirst = !rs.backlogFirst
 		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
 			queue = &rs.backlog
@@ -160,6 +165,11 @@ func (rs *reads) finish(r *result) {
 		return
 	}
 	rs.running--
+	if errors.Is(r.err, store.ErrUnavailable) {
+		rs.withheld = maxReads
+	} else if r.err == nil {
+		rs.withheld = max(rs.withheld-1, 0)
+	}
 	if r.own != nil {
 		*r.own = false
 	}
