@@ -62,7 +62,7 @@ func TestCreationSucceedsForAClientThatRetries(t *testing.T) {
 	})
 }
 
-// The client may have lost its permission, and whoever revoked that would find nothing to delete.
+// The client may have lost its permission, and the operator who revoked it would find nothing to delete.
 func TestACreationCommitsOnlyForARequest(t *testing.T) {
 	for _, retries := range []bool{false, true} {
 		withHistory(t, 1100, subscription.Limits{}, func(j *jobs) {
