@@ -94,6 +94,40 @@ func TestIdleStreamsLeaveMemory(t *testing.T) {
 	})
 }
 
+// The flush is of no term, so it is never applied, and only Commit can have loaded its streams.
+func TestACommitLoadsItsStreamsBeforeItProposes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newShared(t, faultfs.New()).in(small(t, faultfs.New(), RaftWAL))
+		o.Groups = 1
+		n := open(t, o)
+		defer closeNode(t, n)
+		writeIdle(t, n)
+		n.indexer.spilling.Lock() // a spill would unload them again
+		defer n.indexer.spilling.Unlock()
+
+		c, flush := n.store.all()[0], stream.Flush{}
+		for i := range idleStreams {
+			flush.Ranges = append(flush.Ranges, stream.FlushedRange{Name: numbered(i)})
+		}
+		loaded := func() bool {
+			f := c.g.Engine.Replica().BeginFlushFetch(&flush)
+			if f != nil {
+				f.Release()
+			}
+			return f == nil
+		}
+		if loaded() {
+			t.Fatal("the idle streams are in memory")
+		}
+		if err := c.Commit(t.Context(), flush); !errors.Is(err, errOutdated) {
+			t.Fatalf("the commit returned %v", err)
+		}
+		if !loaded() {
+			t.Error("applying the flush would have to read the index")
+		}
+	})
+}
+
 func TestIdleStreamsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := open(t, small(t, faultfs.New(), RaftWAL))
