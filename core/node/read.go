@@ -307,6 +307,10 @@ func (r *reader) planRange(ctx context.Context, g *replica.Group, q *forward.Que
 		at := stream.Seek{Number: q.Max, ByPosition: q.Seek == forward.SeekPosition}
 		found, err := r.seekHere(ctx, g, q.Name, q.ID, at)
 		return stream.Plan{From: at.Answer(found)}, err
+	case q.RecordEnd && q.Renew: // this node reads the object, so it has to explain a missing one
+		s := source{reader: r, info: stream.Info{Name: q.Name, ID: q.ID}, pages: r.Pages()}
+		plan.From, err = s.AppendEnd(ctx, span.From, span.To)
+		return plan, err
 	case q.RecordEnd:
 		pages := r.Pages()
 		plan.From, err = pages.RecordEnd(ctx, span)

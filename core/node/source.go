@@ -53,48 +53,70 @@ func (s *source) Close() {
 // Fetch implements store.Source.
 func (s *source) Fetch(ctx context.Context, from, to uint64) (store.Piece, error) {
 	s.renew(ctx)
-	piece, err := s.pages.Piece(ctx, page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to})
-	return piece, s.explain(ctx, err)
+	return readRange(ctx, s, from, to, (*page.Reader).Piece)
 }
 
 // AppendEnd implements store.AppendEnds.
 func (s *source) AppendEnd(ctx context.Context, from, to uint64) (uint64, error) {
-	end, err := s.pages.RecordEnd(ctx, page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to})
-	return end, s.explain(ctx, err)
+	return readRange(ctx, s, from, to, (*page.Reader).RecordEnd)
+}
+
+// readRange calls read for [from, to), and translates its error for clients. A replica may have
+// fallen behind since the page began, so a missing object is looked up again in confirmed state.
+func readRange[T any](
+	ctx context.Context, s *source, from, to uint64, read func(*page.Reader, context.Context, page.Range) (T, error),
+) (T, error) {
+	of := page.Range{Name: s.info.Name, ID: s.info.ID, From: from, To: to}
+	result, err := read(&s.pages, ctx, of)
+	if errors.Is(err, objstore.ErrNotFound) && !s.history {
+		confirming := s.reader.planner()
+		confirming.confirm, confirming.reading = true, s.info.ID
+		result, err = read(&page.Reader{Planner: confirming, PieceBytes: s.pages.PieceBytes, Records: s.pages.Records}, ctx, of)
+	}
+	if errors.Is(err, objstore.ErrNotFound) {
+		err = s.explainMissing(ctx, from, err)
+	}
+	return result, replica.Unavailable(err)
 }
 
 // errOutdatedPlan says that a replica without a leader names an object which the group may have replaced or deleted since.
 var errOutdatedPlan = fmt.Errorf("%w, and a cold object that this replica knows is gone", group.ErrNoLeader)
 
-// explain translates the error of a read for clients. A missing object counts as damage only if the plan was current.
-func (s *source) explain(ctx context.Context, err error) error {
+// explainMissing returns the error of a read at position from whose object is missing. That is
+// damage only if the stream still has those bytes: the state that a pin saves at a trim or a
+// deletion names objects which the group deletes after their grace period.
+func (s *source) explainMissing(ctx context.Context, from uint64, missing error) error {
+	info, err := s.stat(ctx)
 	switch {
-	case !errors.Is(err, objstore.ErrNotFound):
-	case s.deleted(ctx):
-		err = stream.ErrNotFound // and with it its cold objects
+	case errors.Is(err, stream.ErrGone), err == nil && info.ID != s.info.ID:
+		return stream.ErrNotFound
+	case err != nil:
+		return err
+	case from < info.First:
+		return stream.ErrTrimmed
 	case s.history:
-		err = errOutdatedPlan
-	default:
-		s.reader.objects.CountMissing()
+		return errOutdatedPlan
 	}
-	return replica.Unavailable(err)
+	s.reader.objects.CountMissing()
+	return missing
 }
 
 func (s *source) group() *replica.Group {
 	return s.reader.groups.At(s.reader.groups.CurrentGroup(s.info.Name))
 }
 
-func (s *source) deleted(ctx context.Context) (gone bool) {
-	g := s.group()
-	if g.Remote != nil {
-		info, err := s.reader.Head(ctx, s.info.Name)
-		return errors.Is(err, stream.ErrNotFound) || errors.Is(err, stream.ErrGone) || err == nil && info.ID != s.info.ID
+// stat returns the present state of the stream that has the source's name.
+func (s *source) stat(ctx context.Context) (stream.Info, error) {
+	if !s.history {
+		return s.reader.Head(ctx, s.info.Name)
 	}
-	g.View(func(m *stream.Machine) {
-		info, err := m.Stat(s.info.Name, g.Now())
-		gone = (err != nil || info.ID != s.info.ID) && m.Err() == nil
+	return replica.Find(ctx, s.reader.groups, s.reader.groups.GroupOf(s.info.Name), func(g *replica.Group) (info stream.Info, err error) {
+		if g.Remote != nil {
+			return info, errOutdatedPlan
+		}
+		g.View(func(m *stream.Machine) { info, err = m.Stat(s.info.Name, g.Now()) })
+		return info, err
 	})
-	return gone
 }
 
 // renew keeps the stream pinned, and renews its sliding TTL if it has one.
@@ -116,6 +138,7 @@ type planner struct {
 	groups    *replica.Set
 	objects   *cold.Reader
 	history   bool           // it waits for no leader
+	confirm   bool           // a local replica catches up with its leader before each plan
 	reading   uint64         // the incarnation that a client reads; 0 for none
 	pinnedVia *replica.Group // the replica or route through which that incarnation is pinned
 	cache     planCache      // nil unless it plans for a source
@@ -163,7 +186,7 @@ func (p planner) through(ctx context.Context, g *replica.Group, r *page.Range) (
 func (p planner) here(ctx context.Context, g *replica.Group, r *page.Range) (plan page.Plan, err error) {
 	pin := p.objects.Pin(g.ID) // before the plan, so that no object of it is deleted
 	plan, err = locate(g, r)
-	if err != nil && !p.history && !r.Ahead {
+	if (err != nil || p.confirm) && !p.history && !r.Ahead {
 		if err = g.Confirm(ctx); err == nil {
 			plan, err = locate(g, r)
 		}

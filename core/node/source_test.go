@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/cold/coldobject"
 	"ursula/core/node/replica"
+	"ursula/core/objstore"
 	"ursula/core/store"
+	"ursula/core/store/page"
 	"ursula/core/store/storetest"
 	"ursula/core/stream"
 )
@@ -85,6 +88,108 @@ func TestALongReadOfADeletedStreamFails(t *testing.T) {
 		}
 		if got, err := storetest.ReadPage(t.Context(), page); !errors.Is(err, stream.ErrNotFound) {
 			t.Errorf("read %d bytes, %v", len(got), err)
+		}
+	})
+}
+
+// pausedReads begins to read a new stream of cold pieces on each node. One has no replica of it.
+func pausedReads(t *testing.T, c *trio) (name stream.Name, pages []*store.Page) {
+	t.Helper()
+	name = inGroup(c.peers[0].Node, 1, "paused")
+	first, _ := longRead(t, c.peers[0].Node, creation(name, octets))
+	pages = append(pages, first)
+	for _, p := range c.peers[1:] {
+		page, err := p.Read(t.Context(), name, store.ReadRequest{Max: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, page)
+	}
+	return name, pages
+}
+
+// firstObject returns the key of the object in which a stream begins.
+func firstObject(t *testing.T, n *Node, info *stream.Info) string {
+	t.Helper()
+	plan, err := n.reader.planner().Plan(t.Context(), page.Range{Name: info.Name, ID: info.ID, To: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan.Objects.Release()
+	if plan.Spans[0].Cold == nil {
+		t.Fatal("the stream begins in memory")
+	}
+	return coldobject.At(*plan.Spans[0].Cold).Key()
+}
+
+// trimAndSweep trims all bytes of a stream, and waits until its first object is deleted.
+func trimAndSweep(t *testing.T, c *trio, n *Node, info *stream.Info) {
+	t.Helper()
+	key := firstObject(t, n, info)
+	trim := &stream.Command{Op: stream.OpTrim, Name: info.Name, ID: info.ID, Position: info.Tail, Automatic: true}
+	if _, err := n.Change(t.Context(), trim); err != nil {
+		t.Fatal(err)
+	}
+	for range 60 {
+		settled()
+		if _, err := c.objects.Stat(t.Context(), key); errors.Is(err, objstore.ErrNotFound) {
+			return
+		}
+	}
+	t.Fatalf("%s is not deleted", key)
+}
+
+func wantFailedRead(t *testing.T, p *peer, page *store.Page, want error, damaged int64) {
+	t.Helper()
+	_, err := storetest.ReadPage(t.Context(), page)
+	if got := p.reader.objects.Damaged(); !errors.Is(err, want) || got != damaged {
+		t.Errorf("node %s: %v, and %d reads count as damaged; want %v and %d", p.id, err, got, want, damaged)
+	}
+}
+
+func TestObjectsThatATrimHasDeletedAreNoDamage(t *testing.T) {
+	onTrio(t, scattered, func(t *testing.T, c *trio) {
+		name, pages := pausedReads(t, c)
+		info := pages[0].Info
+		trimAndSweep(t, c, c.peers[0].Node, &info)
+		for i, p := range c.peers {
+			s := p.reader.newSource(p.group(name), info, false, false)
+			if _, err := s.AppendEnd(t.Context(), 0, 10); !errors.Is(err, stream.ErrTrimmed) {
+				t.Errorf("node %s looks for the end of an append: %v", p.id, err)
+			}
+			s.Close()
+			wantFailedRead(t, p, pages[i], stream.ErrTrimmed, 0)
+		}
+	})
+}
+
+// The page began while its replica had a leader. The replica then misses a trim.
+func TestObjectsThatOnlyAnOutdatedReplicaNamesAreNoDamage(t *testing.T) {
+	onTrio(t, nil, func(t *testing.T, c *trio) {
+		name, pages := pausedReads(t, c)
+		leader, followers := c.leads(name)
+		late := followers[0]
+		c.net.Isolate(late.id)
+		trimAndSweep(t, c, leader.Node, &pages[0].Info)
+		for i, p := range c.peers {
+			if p == late {
+				wantFailedRead(t, p, pages[i], store.ErrUnavailable, 0)
+			}
+			pages[i].Release()
+		}
+		c.net.Heal()
+		c.ready()
+	})
+}
+
+func TestAMissingObjectThatAStreamNeedsIsDamage(t *testing.T) {
+	onTrio(t, scattered, func(t *testing.T, c *trio) {
+		_, pages := pausedReads(t, c)
+		if err := c.objects.Delete(t.Context(), firstObject(t, c.peers[0].Node, &pages[0].Info)); err != nil {
+			t.Fatal(err)
+		}
+		for i, p := range c.peers {
+			wantFailedRead(t, p, pages[i], objstore.ErrNotFound, 1)
 		}
 	})
 }
