@@ -136,6 +136,10 @@ func (b *breaker) record(v verdict, err error) bool {
 		b.pauses.Reset()
 	case failure:
 		b.fail(time.Now(), err)
+	case givenUp:
+		if wasOpen { // or impatient callers would set the pace of the trials
+			b.nextTrial = time.Now().Add(b.pauses.Next())
+		}
 	}
 	if wasOpen == (b.rejection != nil) {
 		return false

@@ -113,7 +113,10 @@ func (c *call) recordHealth(ctx context.Context, o outcome, err error) {
 	case success:
 		c.store.health.record(kindOf(c.op), c.requested, time.Now(), nil, false)
 	case failure:
-		impatient := ctx.Err() != nil && time.Since(c.requested) < slowThreshold(0)
+		if o == canceled { // the store's fault is its silence
+			err = fmt.Errorf("%w: %v had no answer after %v", errSlow, c.op, time.Since(c.requested).Round(time.Millisecond))
+		}
+		impatient := o == canceled || ctx.Err() != nil && time.Since(c.requested) < slowThreshold(0)
 		c.store.health.record(kindOf(c.op), c.requested, time.Now(), err, impatient)
 	}
 }

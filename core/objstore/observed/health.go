@@ -80,8 +80,9 @@ type health struct {
 	proven    time.Time // when a suspect store will have worked for proofTime
 }
 
-// record adds the outcome of a call. impatient means that the caller gave up before slowThreshold. Such a failure counts
-// only towards a streak, because between successes it proves no fault.
+// record adds the outcome of a call. impatient means that the caller canceled it, or gave up before
+// slowThreshold. Such a failure counts only towards a streak, because between successes it proves
+// no fault.
 func (h *health) record(k kind, began, now time.Time, err error, impatient bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

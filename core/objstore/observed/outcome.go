@@ -55,9 +55,11 @@ const (
 	inconclusive verdict = iota
 	success
 	failure
+	givenUp // for the breaker only: the caller has waited, and then canceled the call
 )
 
 // forBreaker says whether the store answered. Any error other than unavailability is an answer.
+// A cancellation is no failure: the caller may have left, or have its answer from a hedge.
 func (o outcome) forBreaker(abandoned bool) verdict {
 	switch {
 	case o == invalidKey:
@@ -66,6 +68,8 @@ func (o outcome) forBreaker(abandoned bool) verdict {
 		return success
 	case abandoned:
 		return inconclusive
+	case o == canceled:
+		return givenUp
 	}
 	return failure
 }

@@ -26,7 +26,7 @@ func TestEachConsumerSeesTheOutcome(t *testing.T) {
 		{objstore.ErrTooLarge, effects{counted: true}},
 		{objstore.ErrKey, effects{counted: true}},
 		{errors.New("unexpected"), effects{counted: true, failing: true}},
-		{context.Canceled, effects{failing: true, opened: true}},
+		{context.Canceled, effects{failing: true}},
 		{context.DeadlineExceeded, effects{counted: true, failing: true, opened: true}},
 		{objstore.Unavailable(io.EOF), effects{counted: true, failing: true, opened: true}},
 	} {
@@ -70,6 +70,53 @@ func TestRejectedCallsAffectHealthButNotStatistics(t *testing.T) {
 		}
 		if calls := s.Stats()[observed.Get]; calls != (observed.Calls{Count: 3, Failures: 3}) {
 			t.Errorf("counted %+v, want only the three calls that were sent and have ended", calls)
+		}
+	})
+}
+
+// TestCanceledCallsAreNoOutage has calls that hang and are canceled together, like those that a
+// hedge has overtaken.
+func TestCanceledCallsAreNoOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		inner := newStore(hangs)
+		s := withBreaker(inner)
+		for range 5 {
+			inner.behave(hangs)
+			ctx, cancel := context.WithCancel(t.Context())
+			for range 10 {
+				go get(ctx, s)
+			}
+			time.Sleep(8 * time.Second)
+			cancel()
+			synctest.Wait()
+			inner.behave(func(context.Context) error { return nil })
+			if err := get(t.Context(), s); err != nil {
+				t.Fatal(err)
+			}
+			if status := s.Status(); status.Failure != nil || status.Recovering || s.Stats()[observed.Get].Failures > 0 {
+				t.Fatalf("%+v, %+v", status, s.Stats()[observed.Get])
+			}
+		}
+	})
+}
+
+func TestCanceledTrialsAreFew(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		inner := newStore(refuses)
+		s := withBreaker(inner)
+		for range 3 {
+			_ = get(t.Context(), s)
+		}
+		inner.behave(hangs)
+		for range 300 {
+			ctx, cancel := context.WithCancel(t.Context())
+			go get(ctx, s)
+			time.Sleep(time.Second)
+			cancel()
+			synctest.Wait()
+		}
+		if n := inner.requests.Load(); n >= 100 {
+			t.Errorf("%d calls in five minutes", n)
 		}
 	})
 }
