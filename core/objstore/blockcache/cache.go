@@ -190,7 +190,11 @@ func (c *Cache) Stat(ctx context.Context, key string) (objstore.Object, error) {
 	if known {
 		return objstore.Object{Key: key, Size: size}, nil
 	}
-	object, err := c.store.Stat(ctx, key)
+	h := hedged[objstore.Object]{
+		cache: c, awaited: func() bool { return true },
+		request: func(ctx context.Context) (objstore.Object, error) { return c.store.Stat(ctx, key) },
+	}
+	object, err := h.do(ctx)
 	if err != nil {
 		return object, err
 	}

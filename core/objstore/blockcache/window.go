@@ -19,6 +19,7 @@ type window struct {
 	length int64              // bytes to request; the object may end earlier unless sized is set
 	sized  bool               // the size of the object is known
 	cancel context.CancelFunc // ends the request
+	joined chan struct{}      // signals a new reader to the request
 
 	// loaded is closed once data and err are set. If data ends within a chunk, the object ends there.
 	loaded chan struct{}
@@ -54,7 +55,7 @@ func (c *Cache) request(ctx context.Context, first chunk, chunks int64, ahead bo
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	w := &window{
 		first: first, chunks: chunksOf(length), length: length, sized: sized,
-		cancel: cancel, loaded: make(chan struct{}), size: space,
+		cancel: cancel, joined: make(chan struct{}, 1), loaded: make(chan struct{}), size: space,
 	}
 	for n := range w.chunks {
 		c.windows[first.plus(n)] = w
