@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"ursula/core/awareness"
 	"ursula/core/base/fair"
@@ -23,6 +24,15 @@ var errFollowList = errors.New("invalid list of streams")
 
 // maxFollowList bounds the bytes of a list of streams to follow.
 const maxFollowList = 4 << 20
+
+const (
+	// pageWait is how long a page of a list waits for memory before its stream is reported as
+	// delayed. It is long because the next read has to fetch the page's bytes again to find its end.
+	pageWait = 30 * time.Second
+
+	// pageRetry is the pause between two attempts to reserve that memory.
+	pageRetry = 100 * time.Millisecond
+)
 
 func newFollowServer(o *Options) *follow.Server {
 	return follow.New(follow.Options{
@@ -189,7 +199,11 @@ func (f *followRequest) shrink(size follow.Size) {
 // send sends the SSE events. It returns after the last one.
 func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	f.client.Send = func(p []byte) error { return sendInSteps(to, p, f.markProgress) }
-	f.client.Load, f.client.Reserve = f.load, f.reserve
+	f.client.Begin = func(p []byte) error {
+		_ = f.markProgress() // never fails
+		return to.begin(p)
+	}
+	f.client.Load, f.client.Advance, f.client.Reserve = f.load, f.advance, f.reserve
 	if f.list == nil {
 		f.h.server.Prefix(ctx, &f.client, prefix, f.attributes)
 		return
@@ -240,9 +254,15 @@ func (f *followRequest) reserve(ctx context.Context, bytes int64) (func(), error
 
 // load implements follow.Client.Load.
 func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, func(), error) {
-	mem, err := f.h.pages.loadEvents(ctx, f.grant.Client, page, maxInteger)
+	mem, err := f.reservePage(ctx, page)
+	if err == nil {
+		err = loadFirst(ctx, page, &mem)
+	}
 	if err != nil {
 		return nil, nil, err
+	}
+	if page.Len() > store.PieceBytes && encodesInPieces(page, 0) && !page.Last() {
+		return nil, f.trackUnsent(&mem), nil
 	}
 	parts, err := readWhole(ctx, page)
 	if err != nil {
@@ -250,6 +270,32 @@ func (f *followRequest) load(ctx context.Context, page *store.Page) ([]byte, fun
 		return nil, nil, err
 	}
 	return bytes.Join(parts, nil), f.trackUnsent(&mem), nil
+}
+
+// reservePage waits up to pageWait for the memory of a page, unless the whole process is short of it.
+func (f *followRequest) reservePage(ctx context.Context, page *store.Page) (reservation, error) {
+	pages := f.h.pages
+	for began := time.Now(); ; {
+		mem, err := pages.reserve(ctx, f.grant.Client, page, pages.eventMemory(page, 0))
+		if err == nil || err == errLowMemory || time.Since(began) >= pageWait {
+			return mem, err
+		}
+		select {
+		case <-time.After(pageRetry):
+		case <-ctx.Done():
+			return mem, ctx.Err()
+		}
+	}
+}
+
+// advance implements follow.Client.Advance. The next write makes the request evictable again.
+func (f *followRequest) advance(ctx context.Context, page *store.Page) error {
+	f.mu.Lock()
+	for _, mem := range f.unsent {
+		mem.endTransfer()
+	}
+	f.mu.Unlock()
+	return page.Advance(ctx)
 }
 
 // parseFollowList parses the JSON list of streams to follow. It decodes one entry at a time, so that it can refuse a

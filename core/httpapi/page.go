@@ -52,38 +52,69 @@ type pageWriter struct {
 	bursts       writev.Bursts
 }
 
-// load reserves memory for a page and reads its first piece (see store.Piece). Call it before writing the response
-// headers, so that a failure can still be reported with an HTTP error status. The caller releases the reservation.
+// load reserves memory for a page and reads its first piece (see store.Piece). Call it before
+// writing the response headers, so that a failure can still be reported with an HTTP error status.
+// The caller releases the reservation.
 func (p *pageWriter) load(ctx context.Context, client string, page *store.Page) (reservation, error) {
-	size := int64(page.Len())
-	s := reservation{memory: p.responses, client: client, isLarge: size > smallBody}
-	size = min(size, p.pieceBytes)
+	mem, err := p.reserve(ctx, client, page, p.pieceMemory(page))
+	if err == nil {
+		err = loadFirst(ctx, page, &mem)
+	}
+	return mem, err
+}
+
+// loadEvents is load for a page that will be sent as SSE events.
+func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
+	mem, err := p.reserve(ctx, client, page, p.eventMemory(page, maxRecords))
+	if err == nil {
+		err = loadFirst(ctx, page, &mem)
+	}
+	return mem, err
+}
+
+// reserve takes all the memory for a page in one step. Responses that each held a part while they
+// waited for the rest would block each other. After an error the reservation is empty.
+func (p *pageWriter) reserve(ctx context.Context, client string, page *store.Page, bytes int64) (reservation, error) {
+	mem := reservation{memory: p.responses, client: client, isLarge: page.Len() > smallBody}
+	err := mem.growTo(ctx, bytes)
+	if err != nil {
+		mem.release()
+	}
+	return mem, err
+}
+
+// loadFirst reads the first piece of a page. If that fails, it releases the page's reservation.
+func loadFirst(ctx context.Context, page *store.Page, mem *reservation) error {
+	if err := page.Advance(ctx); err != nil && err != io.EOF {
+		mem.release()
+		return err
+	}
+	return nil
+}
+
+// pieceMemory returns the memory that a page needs if it is sent piece by piece.
+func (p *pageWriter) pieceMemory(page *store.Page) int64 {
+	size := min(int64(page.Len()), p.pieceBytes)
 	if page.Offsets {
 		size *= offsetsMemoryFactor
 	}
-	err := s.growTo(ctx, size)
-	if err == nil {
-		err = page.Advance(ctx)
-	}
-	if err != nil && err != io.EOF {
-		s.release()
-		return s, err
-	}
-	return s, nil
+	return size
 }
 
-// loadEvents reserves memory for a page that will be sent as SSE events, and reads the page's first piece.
+// eventMemory returns the memory that a page needs if it is sent as SSE events.
 //
-// SSE reads ask for at most one piece, so a page is larger only if it has a large record or append. Plain JSON is then
-// encoded piece by piece, unless maxRecords is nonzero. Any other page is encoded at once, which takes three times its size.
-func (p *pageWriter) loadEvents(ctx context.Context, client string, page *store.Page, maxRecords uint64) (reservation, error) {
-	mem, err := p.load(ctx, client, page)
-	if size := page.Len(); err == nil && (maxRecords > 0 || page.Offsets || !page.Info.JSON) && size > store.PieceBytes {
-		if err = mem.growTo(ctx, int64((1+2*growthFactor(page.Offsets))*size)); err != nil {
-			mem.release()
-		}
+// SSE reads ask for at most one piece, so a page is larger only if it has a large record or append.
+// If such a page is encoded at once, it takes three times its size, and more with offsets.
+func (p *pageWriter) eventMemory(page *store.Page, maxRecords uint64) int64 {
+	if size := page.Len(); size > store.PieceBytes && !encodesInPieces(page, maxRecords) {
+		return int64((1 + 2*growthFactor(page.Offsets)) * size)
 	}
-	return mem, err
+	return p.pieceMemory(page)
+}
+
+// encodesInPieces reports whether the SSE event of a page can be encoded piece by piece.
+func encodesInPieces(page *store.Page, maxRecords uint64) bool {
+	return page.Info.JSON && !page.Offsets && maxRecords == 0
 }
 
 // setTag sets the ETag header to the page's entity tag. If the response will be compressed, it marks the tag as weak.

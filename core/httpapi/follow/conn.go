@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ursula/core/httpapi/sse"
+	"ursula/core/store"
 )
 
 // flushAt is the number of buffered bytes at which SSE events are sent without waiting for more.
@@ -15,10 +16,11 @@ const flushAt = 16 << 10
 // itself. To end the response, it cancels the context that Server.open returned. It is not safe for concurrent use.
 type conn struct {
 	*Client
-	server *Server
-	end    context.CancelFunc
-	tick   *time.Ticker // fires twice per Options.Heartbeat
-	expiry *time.Timer  // nil until beginLifetime is called
+	server  *Server
+	request context.Context // outlasts Client.Lifetime, which must not cut an event short
+	end     context.CancelFunc
+	tick    *time.Ticker // fires twice per Options.Heartbeat
+	expiry  *time.Timer  // nil until beginLifetime is called
 
 	out    []byte // unsent events, in a pooled buffer; nil if there are none
 	silent bool   // nothing was sent since the last tick
@@ -29,7 +31,7 @@ type conn struct {
 // is canceled when a send fails, when the request is no longer allowed, or when Client.Lifetime has passed. The caller
 // must call conn.close.
 func (s *Server) open(ctx context.Context, client *Client) (context.Context, *conn) {
-	c := &conn{Client: client, server: s, tick: time.NewTicker(max(s.options.Heartbeat/2, time.Millisecond))}
+	c := &conn{Client: client, server: s, request: ctx, tick: time.NewTicker(max(s.options.Heartbeat/2, time.Millisecond))}
 	ctx, c.end = context.WithCancel(ctx)
 	c.write(sse.Later)
 	return ctx, c
@@ -81,6 +83,22 @@ func (c *conn) buffer(n int) []byte {
 // data, about n bytes, and passes the result to conn.finish.
 func (c *conn) begin(event string, n int) []byte {
 	return append(append(append(c.buffer(n), "event: "...), event...), "\ndata:"...)
+}
+
+// appendPieces continues the event in out with the JSON messages of a page that is at its first
+// piece. It sends each piece before it loads the next, and returns the bytes that are still unsent.
+// If it fails, the connection ends inside the event, which the client then discards.
+func (c *conn) appendPieces(out []byte, page *store.Page) []byte {
+	for !c.broken {
+		if out = sse.AppendJSON(out, page.Parts); page.Last() {
+			return out
+		}
+		last := len(out) - 1 // kept back, because it may be the comma after the last message
+		c.broken = c.Begin(out[:last]) != nil || c.Advance(c.request, page) != nil
+		out = append(out[:0], out[last])
+	}
+	c.end()
+	return out
 }
 
 func (c *conn) finish(out []byte) {

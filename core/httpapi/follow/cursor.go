@@ -70,7 +70,8 @@ func (c *cursor) isContiguous(e *stream.Event) bool {
 // part is what one SSE data event carries: some bytes of one stream, and that stream's status.
 type part struct {
 	data             []byte
-	contentType      string // only in the stream's first event
+	pieces           *store.Page // if not nil, has the JSON messages instead of data
+	contentType      string      // only in the stream's first event
 	upToDate, closed bool
 }
 
@@ -122,9 +123,18 @@ func (c *cursor) takePage(page *store.Page, data []byte) part {
 // eventOverhead estimates the bytes of an SSE data event, not counting the stream's name and data.
 const eventOverhead = 160
 
+const beginMessages = `,"messages":[`
+
+// endMessages replaces the comma after the last message with the end of the array.
+func endMessages(out []byte) []byte { return append(bytes.TrimSuffix(out, []byte{','}), ']') }
+
 // send adds an SSE data event with p to the connection's buffer. The cursor must already have been advanced past p.
 func (c *cursor) send(to *conn, p part) {
-	out := to.begin("data", len(c.Name)+len(p.data)*3/2+eventOverhead)
+	size := len(p.data) * 3 / 2
+	if p.pieces != nil {
+		size = int(p.pieces.Size())
+	}
+	out := to.begin("data", len(c.Name)+size+eventOverhead)
 	out = appendJSON(append(out, `{"stream_id":`...), c.Name.Path())
 	out = append(c.From.AppendTo(append(out, `,"next_offset":"`...)), '"')
 	if p.contentType != "" {
@@ -137,10 +147,11 @@ func (c *cursor) send(to *conn, p part) {
 		out = append(out, `,"closed":true`...)
 	}
 	switch {
+	case p.pieces != nil:
+		out = endMessages(to.appendPieces(append(out, beginMessages...), p.pieces))
 	case len(p.data) == 0:
 	case c.encoding == sse.JSON:
-		out = sse.AppendJSON(append(out, `,"messages":[`...), [][]byte{p.data})
-		out = append(bytes.TrimSuffix(out, []byte{','}), ']')
+		out = endMessages(sse.AppendJSON(append(out, beginMessages...), [][]byte{p.data}))
 	case c.encoding == sse.Text && utf8.Valid(p.data):
 		out = appendJSON(append(out, `,"text":`...), string(p.data))
 	default:

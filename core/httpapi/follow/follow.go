@@ -83,8 +83,15 @@ type Client struct {
 	// Send writes one or more complete SSE events to the client. It fails if the client has disconnected or has stopped
 	// reading.
 	Send func([]byte) error
-	// Load returns the bytes of a page, and accounts for their memory until release is called.
+	// Begin writes bytes that end inside an event. If no Send completes the event, the client sees
+	// the end of the connection as an error.
+	Begin func([]byte) error
+	// Load returns the bytes of a page, and accounts for their memory until release is called. Of a
+	// large page of JSON it may load only the first piece. It then returns no data, and Page.Last is
+	// false.
 	Load func(context.Context, *store.Page) (data []byte, release func(), err error)
+	// Advance loads the next piece of such a page. The client does not count as stalled meanwhile.
+	Advance func(context.Context, *store.Page) error
 	// Reserve charges the client for the given number of bytes of memory, until release is called. It is for memory
 	// that Load does not cover, such as a listing that waits to be sent.
 	Reserve func(ctx context.Context, bytes int64) (release func(), err error)
@@ -146,7 +153,7 @@ type Server struct {
 	buffers buffer.Pool
 
 	early    *quota.Counter // early reads
-	further  *quota.Counter // running reads beyond each list's own
+	further  *quota.Counter // pages in progress beyond each list's own
 	catchUps *quota.Counter // beyond each list's first
 	searches *fair.Budget   // see store.ReadRequest.Searches
 }

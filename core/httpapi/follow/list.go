@@ -332,7 +332,11 @@ func (l *List) takeResult(r *result) {
 	notify := c.id == 0 || c.lagging && r.page.UpToDate()
 	c.delayed, c.lagging = false, !r.page.UpToDate()
 	l.markTried(c)
-	l.deliver(c, c.takePage(r.page, r.data), notify)
+	p := c.takePage(r.page, r.data)
+	if r.inPieces {
+		p.pieces = r.page
+	}
+	l.deliver(c, p, notify)
 	switch {
 	case c.phase == done:
 	case !r.page.AtTail:
@@ -348,7 +352,7 @@ func (l *List) takeResult(r *result) {
 // the stream is closed, or the argument named always is true. If the stream is closed, deliver then drops it from the
 // list.
 func (l *List) deliver(c *cursor, p part, always bool) {
-	if len(p.data) > 0 || p.closed || always {
+	if len(p.data) > 0 || p.pieces != nil || p.closed || always {
 		c.send(l.conn, p)
 	}
 	if p.closed {

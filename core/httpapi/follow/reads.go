@@ -40,10 +40,9 @@ type reads struct {
 	runningEarly     int
 	catchUps         int
 
-	// withheld is how many of maxReads the list does without. It rises to all after a read that
-	// was refused, and falls by one with each success. Otherwise lists that lack memory for their
-	// pages would fill the queue for it, and read those pages again and again.
-	withheld int
+	// large has an element while a page that exceeds a piece has memory or waits for it. A list
+	// sends one page at a time, so a second one would only keep that memory from other requests.
+	large chan struct{}
 
 	// Two reads need no room in Server.further; these say whether they are in progress. The first
 	// serves both queues in turn. The second serves only streams that have just changed, so that
@@ -52,20 +51,22 @@ type reads struct {
 }
 
 type result struct {
-	cursor  *cursor
-	page    *store.Page // already released: only its metadata is valid, and its bytes are in data
-	data    []byte
-	release func()
-	pages   *store.CatchUp // may be nil
-	early   bool
-	own     *bool // reads.ownFirst or reads.ownSecond; nil for other reads
+	cursor   *cursor
+	page     *store.Page // only its metadata is valid and its bytes are in data, unless inPieces is set
+	data     []byte
+	release  func()
+	pages    *store.CatchUp // may be nil
+	early    bool
+	large    bool  // it holds reads.large
+	inPieces bool  // page is at its first piece, and is not released yet
+	own      *bool // reads.ownFirst or reads.ownSecond; nil for other reads
 
 	err    error
 	resume *stream.Offset // where the client could continue after err; may be nil
 }
 
 func newReads(s *Server, client *Client) reads {
-	return reads{server: s, client: client, results: make(chan result, maxReads)}
+	return reads{server: s, client: client, results: make(chan result, maxReads), large: make(chan struct{}, 1)}
 }
 
 // startNext begins the read of the next stream that wanted accepts, taking from rs.changed and
@@ -81,7 +82,7 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 	}
 	queue := &rs.changed
 	switch {
-	case own != nil || rs.running < maxReads-rs.withheld && rs.server.further.Take(1, 0):
+	case own != nil || rs.server.further.Take(1, 0):
 		rs.backlogFirst = !rs.backlogFirst
 		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
 			queue = &rs.backlog
@@ -121,14 +122,12 @@ func (rs *reads) start(ctx context.Context, c *cursor, own *bool) {
 		if r.err != nil {
 			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
 		}
-		if own == nil { // from here on Client.Load accounts for the page, however slow the client is
-			rs.server.further.Release(1)
-		}
 		rs.results <- r
 	}()
 }
 
 // errLargePage says that an early read has not loaded its page, which needs more memory than turnBytes.
+// It does not apply to pages that take turns in reads.large.
 var errLargePage = errors.New("the page is too large for an early read")
 
 // startEarly begins the first read of a stream, unless the server has no room for another early read. The caller receives its
@@ -154,8 +153,14 @@ func (rs *reads) startEarly(ctx context.Context, c *cursor) bool {
 
 // finish releases a result. The stream keeps its catch-up if the next page is going to be read.
 func (rs *reads) finish(r *result) {
+	if r.inPieces {
+		r.page.Release()
+	}
 	if r.release != nil {
 		r.release()
+	}
+	if r.large {
+		<-rs.large
 	}
 	if r.early {
 		rs.server.early.Release(1)
@@ -165,13 +170,10 @@ func (rs *reads) finish(r *result) {
 		return
 	}
 	rs.running--
-	if errors.Is(r.err, store.ErrUnavailable) {
-		rs.withheld = maxReads
-	} else if r.err == nil {
-		rs.withheld = max(rs.withheld-1, 0)
-	}
 	if r.own != nil {
 		*r.own = false
+	} else {
+		rs.server.further.Release(1) // only now, so that slow clients cannot fill the memory with pages
 	}
 	c := r.cursor
 	if c.pages = r.pages; r.err != nil || r.page.AtTail || c.interrupted || c.phase == done {
@@ -222,14 +224,27 @@ func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err 
 	if err != nil {
 		return err
 	}
-	defer r.page.Release()
+	defer func() {
+		if !r.inPieces {
+			r.page.Release()
+		}
+	}()
 	if id != 0 && r.page.Info.ID != id {
 		return stream.ErrNotFound
 	}
-	if size := r.page.Len(); r.early && (size > turnBytes || r.page.Offsets && size*(1+message.MaxGrowth) > turnBytes) {
+	switch size := r.page.Len(); {
+	case size > store.PieceBytes:
+		select {
+		case rs.large <- struct{}{}:
+			r.large = true
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	case r.early && (size > turnBytes || r.page.Offsets && size*(1+message.MaxGrowth) > turnBytes):
 		return errLargePage
 	}
 	r.data, r.release, err = rs.client.Load(ctx, r.page)
+	r.inPieces = err == nil && !r.page.Last()
 	return err
 }
 

@@ -44,33 +44,3 @@ func TestBusyStreamsDoNotStarveABacklog(t *testing.T) {
 		}
 	})
 }
-
-func TestAListReadsLessAfterARefusal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		rs := newReads(New(Options{Reader: slowReader{}, ReadBytes: 64 << 20}), &Client{Name: "a"})
-		defer rs.abandon(nil)
-		for range 100 {
-			rs.backlog = append(rs.backlog, &cursor{})
-		}
-		// round starts all reads that may run, and ends each of them with err.
-		round := func(err error) (started int) {
-			for rs.startNext(t.Context(), func(*cursor) bool { return true }) {
-				started++
-			}
-			for range started {
-				r := <-rs.results
-				r.err, r.page = err, &store.Page{AtTail: true}
-				rs.finish(&r)
-			}
-			return started
-		}
-		refused := store.Unavailable("no memory")
-		var got []int
-		for _, err := range []error{refused, refused, nil, nil, nil, nil, nil, nil} {
-			got = append(got, round(err))
-		}
-		if want := []int{maxReads, 1, 1, 1, 2, 4, 8, maxReads}; !slices.Equal(got, want) {
-			t.Errorf("the rounds had %v reads, want %v", got, want)
-		}
-	})
-}
