@@ -72,7 +72,7 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 		q.records.maxRecords = 1
 	}
 	pages := new(store.CatchUp)
-	page, err := pages.Read(r.Context(), h.reader, name, q.request(store.PieceBytes))
+	page, err := pages.Read(r.Context(), h.reader, name, q.request(store.PieceBytes, h.pages.searches.of(q.grant.Client)))
 	if err == nil {
 		err = q.records.checkPage(page)
 	}

@@ -115,6 +115,7 @@ func (h *followHandler) serve(w http.ResponseWriter, r *http.Request, t target) 
 	further := access.Subsequent(r)
 	f.client = follow.Client{
 		Name: grant.Client, Holder: f.slot, Shrink: f.shrink, Lifetime: h.events.conns.lifetime(),
+		Searches:  h.pages.searches.of(grant.Client),
 		MayRead:   func(name stream.Name) error { return h.auth.allowed(further, access.Read, name) },
 		MayFollow: func() error { return h.auth.allowed(further, op, stream.Name(name)) },
 	}

@@ -65,7 +65,7 @@ func New(opts Options) *Handler {
 		requests  = newMemory(requestBodies, o.InFlight, o.BodyWait, o.BodyWait/evictionRounds)
 		bodies    = &bodyPool{memory: requests, buffers: buffers, maxBody: o.MaxBody}
 		settings  = configured.Writes{Settings: o.Settings, Writer: o.Writer, Present: o.Present}
-		pages     = &pageWriter{responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
+		pages     = &pageWriter{responses: responses, searches: newSearches(o.Answers), pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed, errs: errs}
 		locator   = &locator{present: o.Present, records: o.Records}
 		advisor   = &resumeAdvisor{present: o.Present, public: public}
 		conns     = newSSEConns(&o)

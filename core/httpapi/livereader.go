@@ -167,7 +167,7 @@ func (r *liveReader) read(ctx context.Context) (*store.Page, error) {
 		r.pages.Doubt()
 	}
 	q := query{mode: events, from: r.enc.next(), explicit: true, limit: r.enc.limit}
-	page, err := r.pages.Read(ctx, r.h.reader, r.name, q.request(store.PieceBytes))
+	page, err := r.pages.Read(ctx, r.h.reader, r.name, q.request(store.PieceBytes, r.h.pages.searches.of(r.grant.Client)))
 	if err != nil {
 		return nil, err
 	}

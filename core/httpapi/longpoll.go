@@ -49,7 +49,8 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	w, stop := untilRevoked(w, q.grant, func() { timeout.Reset(0) })
 	defer stop()
 	defer conns.OnHangup(r.Context(), func() { timeout.Reset(0) })()
-	page, err := h.poll(r.Context(), watch, pollEnd{timeout.C, liveCtx.Done()}, name, q.request(maxPoll))
+	read := q.request(maxPoll, h.pages.searches.of(q.grant.Client))
+	page, err := h.poll(r.Context(), watch, pollEnd{timeout.C, liveCtx.Done()}, name, read)
 	h.tracker.dismisser.closeIfDismissed(w.Header(), r) // the connection may have been dismissed during the wait
 	if err != nil {
 		return err

@@ -46,6 +46,7 @@ func (set writeDeadline) finish(mem *reservation) {
 // pageWriter loads pages and writes them to clients. It charges their memory to the budget that all responses share.
 type pageWriter struct {
 	responses    *memory
+	searches     searches
 	pieceBytes   int64
 	uncompressed bool
 	errs         errorWriter

@@ -143,8 +143,8 @@ func (q *query) setTimeout(value string) error {
 }
 
 // request returns the read that q asks for, of at most maxBytes bytes.
-func (q *query) request(maxBytes uint64) store.ReadRequest {
-	r := store.ReadRequest{From: q.from, Now: q.now, Earliest: q.earliest(), Max: maxBytes, Live: q.mode != catchUp}
+func (q *query) request(maxBytes uint64, searches store.Limiter) store.ReadRequest {
+	r := store.ReadRequest{From: q.from, Now: q.now, Earliest: q.earliest(), Max: maxBytes, Live: q.mode != catchUp, Searches: searches}
 	if q.limit > 0 {
 		r.Max, r.Limited = min(maxBytes, q.limit), true
 	}

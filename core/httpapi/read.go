@@ -116,7 +116,7 @@ func (h *readHandler) catchUp(w http.ResponseWriter, r *http.Request, name strea
 	if q.records.by != byOffset {
 		limit = maxRecordPage
 	}
-	page, err := h.reader.Read(r.Context(), name, q.request(limit))
+	page, err := h.reader.Read(r.Context(), name, q.request(limit, h.pages.searches.of(q.grant.Client)))
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on a connection
 	Queued    int64         // bytes of changes that wait to be sent to all requests; default 64 MiB
 	// ReadBytes sizes each of the limits that the reads of all lists share: on early reads, further
-	// reads, searches and catch-ups.
+	// reads and catch-ups.
 	ReadBytes int64
 }
 
@@ -77,6 +77,8 @@ type Client struct {
 	Name string
 	// Holder.Evict ends the request. It is called, for example, when another client needs the request's memory.
 	Holder fair.Holder
+	// Searches is the store.ReadRequest.Searches of each read.
+	Searches store.Limiter
 	// Shrink is called with the new size of a List whenever the List stops following a stream. The request can then
 	// count for less against the limits on followed streams.
 	Shrink func(Size)
@@ -155,7 +157,6 @@ type Server struct {
 	early    *quota.Counter // early reads
 	further  *quota.Counter // pages in progress beyond each list's own
 	catchUps *quota.Counter // beyond each list's first
-	searches *fair.Budget   // see store.ReadRequest.Searches
 }
 
 // New returns a Server with the given options.
@@ -166,23 +167,7 @@ func New(o Options) *Server {
 		early:    quota.NewCounter(min(max(pages, 1), maxAllEarlyReads)),
 		further:  quota.NewCounter(max(pages, maxReads)),
 		catchUps: quota.NewCounter(max(pages, maxCatchUps)),
-		searches: fair.New(max(o.ReadBytes/store.PieceBytes, maxReads)),
 	}
-}
-
-// searchLimiter implements store.Limiter with one client's fair share of Server.searches.
-type searchLimiter struct {
-	budget *fair.Budget
-	client string
-}
-
-// Acquire implements store.Limiter.
-func (l *searchLimiter) Acquire(ctx context.Context) (func(), error) {
-	claim := l.budget.Claim(l.client, nil)
-	if !claim.Grow(ctx, 1, fair.NeverEvict) {
-		return nil, ctx.Err()
-	}
-	return claim.Release, nil
 }
 
 // inTurn runs the read callback under the server's limit of maxTurns concurrent reads. At that limit it waits for its

@@ -215,7 +215,7 @@ func (rs *reads) abandon(cursors []*cursor) {
 // stream.ErrNotFound.
 func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	q := s.request()
-	q.Searches = &searchLimiter{rs.server.searches, rs.client.Name}
+	q.Searches = rs.client.Searches
 	if reader := rs.server.options.Reader; r.pages != nil {
 		r.page, err = r.pages.Read(ctx, reader, s.Name, q)
 	} else {

@@ -115,7 +115,9 @@ func refusesOffset(err error) bool {
 func (r Folds) readFold(ctx context.Context, info stream.Info, q store.ReadRequest) (*store.Page, error) {
 	f := info.Fold
 	from := max(q.From.Position, f.Start())
-	part := store.ReadRequest{From: stream.Offset{Position: from - f.Start(), Incarnation: f.ID}, Max: q.Max, Limited: q.Limited}
+	part := store.ReadRequest{
+		From: stream.Offset{Position: from - f.Start(), Incarnation: f.ID}, Max: q.Max, Limited: q.Limited, Searches: q.Searches,
+	}
 	if !q.Limited {
 		part.Max = stream.MaxOffset
 	}

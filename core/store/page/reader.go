@@ -314,7 +314,8 @@ func New(ctx context.Context, first *stream.Plan, r store.ReadRequest, rest func
 	if source != nil && r.Searches != nil && piece.Size() < r.Max && needsSearch(&first.Info, from, r.Max) {
 		s := &search{limiter: r.Searches}
 		defer s.end()
-		if len(first.Spans) > 0 && first.Spans[0].Inherited != nil { // these may be in memory
+		// The bytes may be in memory if they are inherited, or follow a whole piece that is.
+		if len(first.Spans) > 0 && first.Spans[0].Inherited != nil || piece.Size() >= store.PieceBytes {
 			ctx = context.WithValue(ctx, searchKey{}, s)
 		} else if err := s.begin(ctx); err != nil {
 			source.Close()
