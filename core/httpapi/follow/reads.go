@@ -15,6 +15,7 @@ const (
 	turnBytes = 64 << 10
 
 	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
+	// The read of reads.ownSecond may exceed it.
 	maxReads = 16
 
 	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once for a group's leader and for
@@ -66,23 +67,24 @@ type result struct {
 }
 
 func newReads(s *Server, client *Client) reads {
-	return reads{server: s, client: client, results: make(chan result, maxReads), large: make(chan struct{}, 1)}
+	return reads{server: s, client: client, results: make(chan result, maxReads+1), large: make(chan struct{}, 1)}
 }
 
 // startNext begins the read of the next stream that wanted accepts, taking from rs.changed and
 // rs.backlog in turn. It returns false if both are empty, or if there is no room for another read.
 // In that case a read is in progress, after whose result the caller tries again.
 func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool {
-	if rs.running == maxReads || len(rs.changed)+len(rs.backlog) == 0 {
+	if len(rs.changed)+len(rs.backlog) == 0 {
 		return false
 	}
+	hasRoom := rs.running < maxReads
 	var own *bool
 	if !rs.ownFirst {
 		own = &rs.ownFirst
 	}
 	queue := &rs.changed
 	switch {
-	case own != nil || rs.server.further.Take(1, 0):
+	case hasRoom && (own != nil || rs.server.further.Take(1, 0)):
 		rs.backlogFirst = !rs.backlogFirst
 		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
 			queue = &rs.backlog

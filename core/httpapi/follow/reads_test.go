@@ -44,3 +44,46 @@ func TestBusyStreamsDoNotStarveABacklog(t *testing.T) {
 		}
 	})
 }
+
+// sizedReader returns a large page of the stream "large", and an empty one of any other.
+type sizedReader struct{ store.Reader }
+
+func (sizedReader) Read(_ context.Context, name stream.Name, _ store.ReadRequest) (*store.Page, error) {
+	if name == "large" {
+		return &store.Page{Next: 2 * store.PieceBytes}, nil
+	}
+	return &store.Page{}, nil
+}
+
+// Large pages wait for memory one after the other, so they can keep all reads for minutes.
+func TestAChangeGetsPastLargePagesThatLackMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		load := func(ctx context.Context, page *store.Page) ([]byte, func(), error) {
+			if page.Len() > 0 {
+				<-ctx.Done()
+			}
+			return nil, nil, ctx.Err()
+		}
+		rs := newReads(New(Options{Reader: sizedReader{}}), &Client{Name: "a", Load: load})
+		defer rs.abandon(nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		start := func() {
+			for rs.startNext(ctx, func(*cursor) bool { return true }) {
+			}
+			synctest.Wait()
+		}
+		for range 2 * maxReads {
+			rs.backlog = append(rs.backlog, &cursor{Start: Start{Name: "large"}})
+		}
+		start()
+		rs.changed = []*cursor{{}, {}}
+		for range 2 {
+			if start(); len(rs.results) != 1 || rs.running != maxReads+1 {
+				t.Fatalf("%d of %d reads have ended, want that of one change", len(rs.results), rs.running)
+			}
+			r := <-rs.results
+			rs.finish(&r)
+		}
+	})
+}
