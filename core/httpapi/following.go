@@ -201,8 +201,13 @@ func (f *followRequest) shrink(size follow.Size) {
 func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	f.client.Send = func(p []byte) error { return sendInSteps(to, p, f.markProgress) }
 	f.client.Begin = func(p []byte) error {
-		_ = f.markProgress() // never fails
-		return to.begin(p)
+		for step := range slices.Chunk(p, progressStep) {
+			_ = f.markProgress() // never fails
+			if err := to.begin(step); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	f.client.Load, f.client.Advance, f.client.Reserve = f.load, f.advance, f.reserve
 	if f.list == nil {

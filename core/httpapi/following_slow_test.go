@@ -171,3 +171,21 @@ func TestAListEndsInsideAnEventThatItCannotComplete(t *testing.T) {
 		}
 	})
 }
+
+// An edge's pieces are twice as large as what a client must take in time.
+func TestAListThatKeepsPaceWithLargePiecesIsNotEvicted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		message := jsonString(1 << 20)
+		s := serveChats(t, 1, message+messageEnd, 2<<20)
+		s.store.Piece = 2 * progressStep
+		body := s.follow(s.names...)
+		var got strings.Builder
+		for err := error(nil); err == nil; _, err = io.CopyN(&got, body, progressStep/4) {
+			time.Sleep(responseStall / 5)
+			s.h.reads.pages.responses.evictStalled(1)
+		}
+		if !strings.Contains(got.String(), message) {
+			t.Errorf("the list ended after %d bytes", got.Len())
+		}
+	})
+}
