@@ -200,15 +200,7 @@ func (f *followRequest) shrink(size follow.Size) {
 // send sends the SSE events. It returns after the last one.
 func (f *followRequest) send(ctx context.Context, to eventWire, prefix string) {
 	f.client.Send = func(p []byte) error { return sendInSteps(to, p, f.markProgress) }
-	f.client.Begin = func(p []byte) error {
-		for step := range slices.Chunk(p, progressStep) {
-			_ = f.markProgress() // never fails
-			if err := to.begin(step); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
+	f.client.Begin = func(p []byte) error { return beginInSteps(to, p, f.markProgress) }
 	f.client.Load, f.client.Advance, f.client.Reserve = f.load, f.advance, f.reserve
 	if f.list == nil {
 		f.h.server.Prefix(ctx, &f.client, prefix, f.attributes)

@@ -173,19 +173,32 @@ func TestAListEndsInsideAnEventThatItCannotComplete(t *testing.T) {
 }
 
 // An edge's pieces are twice as large as what a client must take in time.
-func TestAListThatKeepsPaceWithLargePiecesIsNotEvicted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		message := jsonString(1 << 20)
-		s := serveChats(t, 1, message+messageEnd, 2<<20)
-		s.store.Piece = 2 * progressStep
-		body := s.follow(s.names...)
-		var got strings.Builder
-		for err := error(nil); err == nil; _, err = io.CopyN(&got, body, progressStep/4) {
-			time.Sleep(responseStall / 5)
-			s.h.reads.pages.responses.evictStalled(1)
-		}
-		if !strings.Contains(got.String(), message) {
-			t.Errorf("the list ended after %d bytes", got.Len())
-		}
-	})
+func TestAClientThatKeepsPaceWithLargePiecesIsNotEvicted(t *testing.T) {
+	for name, open := range map[string]func(*chats) io.Reader{
+		"list": func(s *chats) io.Reader { return s.follow(s.names...) },
+		"plain": func(s *chats) io.Reader {
+			res, err := s.client.Get("http://x" + Root + s.names[0] + "?offset=-1&live=sse")
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			s.t.Cleanup(func() { res.Body.Close() })
+			return res.Body
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			message := jsonString(1 << 20)
+			s := serveChats(t, 1, message+messageEnd, 2<<20)
+			s.store.Piece = 2 * progressStep
+			s.client.Transport.(*http.Transport).DisableCompression = true
+			body := open(s)
+			var got strings.Builder
+			for err := error(nil); err == nil; _, err = io.CopyN(&got, body, progressStep/4) {
+				time.Sleep(responseStall / 5)
+				s.h.reads.pages.responses.evictStalled(1)
+			}
+			if !strings.Contains(got.String(), message) {
+				t.Errorf("%s: the response ended after %d bytes", name, got.Len())
+			}
+		})
+	}
 }

@@ -240,8 +240,7 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 			return append(out, sse.End...), nil
 		}
 		if len(out) > store.PieceBytes {
-			r.mem.markProgress(r.wire)
-			if err := r.wire.begin(out); err != nil {
+			if err := beginInSteps(r.wire, out, func() error { return r.mem.checkProgress(r.wire) }); err != nil {
 				return out, err
 			}
 			if r.mem.endTransfer() { // others may abort this reader for its memory only during a write, not a read

@@ -67,6 +67,21 @@ func sendInSteps(to wire, p []byte, progress func() error) error {
 	}
 }
 
+// beginInSteps is like sendInSteps, for bytes that end inside an event.
+func beginInSteps(to wire, p []byte, progress func() error) error {
+	for len(p) > 0 {
+		if err := progress(); err != nil {
+			return err
+		}
+		n := min(len(p), progressStep)
+		if err := to.begin(p[:n]); err != nil {
+			return err
+		}
+		p = p[n:]
+	}
+	return nil
+}
+
 // checkProgress calls markProgress between two writes, and fails if the response was evicted. The next write would miss the
 // eviction, because it resets the deadline.
 func (s *reservation) checkProgress(source any) error {
