@@ -87,18 +87,24 @@ func (c *conn) begin(event string, n int) []byte {
 
 // appendPieces continues the event in out with the JSON messages of a page that is at its first
 // piece. It sends each piece before it loads the next, and returns the bytes that are still unsent.
-// If it fails, the connection ends inside the event, which the client then discards.
+// If that fails or takes pieceWait, the connection ends inside the event, which the client discards.
 func (c *conn) appendPieces(out []byte, page *store.Page) []byte {
 	for !c.broken {
 		if out = sse.AppendJSON(out, page.Parts); page.Last() {
 			return out
 		}
 		last := len(out) - 1 // kept back, because it may be the comma after the last message
-		c.broken = c.Begin(out[:last]) != nil || c.Advance(c.request, page) != nil
+		c.broken = c.Begin(out[:last]) != nil || c.advance(page) != nil
 		out = append(out[:0], out[last])
 	}
 	c.end()
 	return out
+}
+
+func (c *conn) advance(page *store.Page) error {
+	ctx, cancel := context.WithTimeout(c.request, pieceWait)
+	defer cancel()
+	return c.Advance(ctx, page)
 }
 
 func (c *conn) finish(out []byte) {

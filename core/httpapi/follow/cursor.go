@@ -41,6 +41,7 @@ type cursor struct {
 	tried    bool // at least one read has finished
 	delayed  bool // the client was sent a "delayed" event
 	lagging  bool // the last SSE event did not bring the client up to date
+	cold     bool // the last read met cold bytes, and did not reach the tail
 	flagged  bool // this cursor is in inbox.flagged; guarded by inbox.mu
 
 	interrupted bool           // the catch-up ends with the current read

@@ -65,7 +65,7 @@ type Options struct {
 	Heartbeat time.Duration // longest silence on a connection
 	Queued    int64         // bytes of changes that wait to be sent to all requests; default 64 MiB
 	// ReadBytes sizes each of the limits that the reads of all lists share: on early reads, further
-	// reads and catch-ups.
+	// reads, hot reads and catch-ups.
 	ReadBytes int64
 }
 
@@ -127,6 +127,10 @@ const (
 	// retryEvery is the pause before a read that failed temporarily is repeated.
 	retryEvery = time.Second
 
+	// pieceWait is how long a list waits inside an event for the next piece of a page, while it can
+	// send nothing else. It allows for two requests of a second to a slow object store.
+	pieceWait = 2500 * time.Millisecond
+
 	// maxTurns is the most stream reads that may run at a time, for all requests together. It bounds their CPU use. A
 	// read that takes longer than turnTime is presumably waiting for a disk or another node, so it stops counting
 	// against this limit.
@@ -156,6 +160,7 @@ type Server struct {
 
 	early    *quota.Counter // early reads
 	further  *quota.Counter // pages in progress beyond each list's own
+	hot      *quota.Counter // hot reads beyond each list's first
 	catchUps *quota.Counter // beyond each list's first
 }
 
@@ -166,6 +171,7 @@ func New(o Options) *Server {
 		options: o, queued: fair.New(cmp.Or(o.Queued, maxAllQueued)), turns: fair.New(maxTurns),
 		early:    quota.NewCounter(min(max(pages, 1), maxAllEarlyReads)),
 		further:  quota.NewCounter(max(pages, maxReads)),
+		hot:      quota.NewCounter(max(pages/4, maxReads)),
 		catchUps: quota.NewCounter(max(pages, maxCatchUps)),
 	}
 }

@@ -174,7 +174,7 @@ func (l *List) checkAll(ctx context.Context) {
 
 // startReads starts queued reads, as far as there is room for them.
 func (l *List) startReads(ctx context.Context) {
-	for ctx.Err() == nil && l.reads.startNext(ctx, l.beginRead) {
+	for ctx.Err() == nil && (l.reads.startNext(ctx, l.beginRead) || l.reads.startHot(ctx, l.beginRead)) {
 	}
 }
 
@@ -223,6 +223,8 @@ func (l *List) step(ctx context.Context) {
 		l.finishRead(ctx, &r)
 	case r := <-l.reads.early:
 		l.finishRead(ctx, &r)
+	case <-l.reads.metCold:
+		l.reads.hasCold = true
 	case <-l.channels.signal():
 		l.channels.deliver(ctx)
 	case o := <-l.channels.opened:
@@ -232,7 +234,10 @@ func (l *List) step(ctx context.Context) {
 	case <-l.recheck:
 		l.checkAll(ctx)
 	case <-l.retry:
-		l.reads.backlog = append(l.reads.backlog, l.failed...)
+		for _, c := range l.failed {
+			queue := l.reads.backlogOf(c)
+			*queue = append(*queue, c)
+		}
 		l.failed, l.retry = nil, nil
 	case <-l.conn.tick.C:
 		l.conn.heartbeat()
@@ -314,9 +319,10 @@ func (l *List) finishRead(ctx context.Context, r *result) {
 
 func (l *List) takeResult(r *result) {
 	c := r.cursor
-	if r.err == errLargePage {
+	c.cold = r.cold && (r.err != nil || !r.page.AtTail)
+	if r.err == errLargePage || r.err == errCold {
 		c.phase = idle
-		l.reread(c, &l.reads.backlog)
+		l.reread(c, l.reads.backlogOf(c))
 		return
 	}
 	if r.err != nil {
@@ -340,7 +346,7 @@ func (l *List) takeResult(r *result) {
 	switch {
 	case c.phase == done:
 	case !r.page.AtTail:
-		l.reread(c, &l.reads.backlog)
+		l.reread(c, l.reads.backlogOf(c))
 	case c.lagging: // the tail that the read saw may be outdated, and the feed may never report the missed appends
 		l.retryLater(c)
 	case c.again:

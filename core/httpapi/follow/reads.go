@@ -3,7 +3,9 @@ package follow
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
+	"ursula/core/base/dirty"
 	"ursula/core/store"
 	"ursula/core/stream"
 	"ursula/core/stream/message"
@@ -15,7 +17,7 @@ const (
 	turnBytes = 64 << 10
 
 	// maxReads is the most pages that one request may have in progress: being read, or waiting to be sent.
-	// The read of reads.ownSecond may exceed it.
+	// The read of reads.ownSecond may exceed it. The same limit applies separately to hot reads.
 	maxReads = 16
 
 	// maxEarlyReads is how many more first reads a List may start at once. Together they wait once for a group's leader and for
@@ -28,6 +30,10 @@ const (
 
 // reads schedules the reads of a List. It alternates between two queues: streams that were up to date and have just
 // changed, and streams with a backlog. So a new change need not wait until every stream with a backlog has been served.
+//
+// Reads that wait for the object store can take all the room. So a list that has met cold bytes also
+// tries its waiting streams with hot reads, which have room of their own and give up at cold bytes.
+//
 // It is not safe for concurrent use.
 type reads struct {
 	server  *Server
@@ -36,14 +42,22 @@ type reads struct {
 	early   chan result // results of early reads, which a new change must not queue behind; nil while none runs
 
 	changed, backlog []*cursor
+	cold             []*cursor // streams with a backlog that hot reads need not try
 	backlogFirst     bool
-	running          int // without early reads
+	coldFirst        bool
+	hotBacklogFirst  bool // backlogFirst for hot reads
+	running          int  // without early and hot reads
+	runningHot       int
 	runningEarly     int
 	catchUps         int
 
-	// large has an element while a page that exceeds a piece has memory or waits for it. A list
-	// sends one page at a time, so a second one would only keep that memory from other requests.
-	large chan struct{}
+	metCold chan struct{} // signaled by a read that turns to cold bytes
+	hasCold bool          // metCold has been signaled
+
+	// These have an element while a page that exceeds a piece has memory or waits for it. A list
+	// sends one page at a time, so more would only keep that memory from other requests. A hot page
+	// has its own, because a cold one may be waiting for the object store.
+	largeHot, largeCold chan struct{}
 
 	// Two reads need no room in Server.further; these say whether they are in progress. The first
 	// serves both queues in turn. The second serves only streams that have just changed, so that
@@ -58,23 +72,55 @@ type result struct {
 	release  func()
 	pages    *store.CatchUp // may be nil
 	early    bool
-	large    bool  // it holds reads.large
-	inPieces bool  // page is at its first piece, and is not released yet
-	own      *bool // reads.ownFirst or reads.ownSecond; nil for other reads
+	hot      bool          // it comes from a hot read
+	cold     bool          // the read met cold bytes
+	large    chan struct{} // reads.largeHot or reads.largeCold, if it has an element there
+	inPieces bool          // page is at its first piece, and is not released yet
+	own      *bool         // reads.ownFirst or reads.ownSecond; nil for other reads
 
 	err    error
 	resume *stream.Offset // where the client could continue after err; may be nil
 }
 
 func newReads(s *Server, client *Client) reads {
-	return reads{server: s, client: client, results: make(chan result, maxReads+1), large: make(chan struct{}, 1)}
+	return reads{
+		server: s, client: client, results: make(chan result, maxReads+1), metCold: make(chan struct{}, 1),
+		largeHot: make(chan struct{}, 1), largeCold: make(chan struct{}, 1),
+	}
+}
+
+// backlogOf returns the queue for a stream that has more to read.
+func (rs *reads) backlogOf(c *cursor) *[]*cursor {
+	if c.cold {
+		return &rs.cold
+	}
+	return &rs.backlog
+}
+
+// inTurns returns one of two queues, alternating by turn while both have streams.
+func inTurns(a, b *[]*cursor, turn *bool) *[]*cursor {
+	if len(*a) > 0 && len(*b) > 0 {
+		*turn = !*turn
+	}
+	if len(*a) == 0 || *turn && len(*b) > 0 {
+		return b
+	}
+	return a
+}
+
+func dequeue(queue *[]*cursor) *cursor {
+	c := (*queue)[0]
+	if *queue = (*queue)[1:]; len(*queue) == 0 {
+		*queue = nil
+	}
+	return c
 }
 
 // startNext begins the read of the next stream that wanted accepts, taking from rs.changed and
-// rs.backlog in turn. It returns false if both are empty, or if there is no room for another read.
+// the backlogs in turn. It returns false if all are empty, or if there is no room for another read.
 // In that case a read is in progress, after whose result the caller tries again.
 func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool {
-	if len(rs.changed)+len(rs.backlog) == 0 {
+	if len(rs.changed)+len(rs.backlog)+len(rs.cold) == 0 {
 		return false
 	}
 	hasRoom := rs.running < maxReads
@@ -86,39 +132,58 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 	switch {
 	case hasRoom && (own != nil || rs.server.further.Take(1, 0)):
 		rs.backlogFirst = !rs.backlogFirst
-		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog) > 0 {
-			queue = &rs.backlog
+		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog)+len(rs.cold) > 0 {
+			queue = inTurns(&rs.backlog, &rs.cold, &rs.coldFirst)
 		}
 	case !rs.ownSecond && len(rs.changed) > 0:
 		own = &rs.ownSecond
 	default:
 		return false
 	}
-	c := (*queue)[0]
-	*queue = (*queue)[1:]
-	if len(*queue) == 0 {
-		*queue = nil
-	}
-	if wanted(c) {
-		rs.start(ctx, c, own)
+	if c := dequeue(queue); wanted(c) {
+		rs.running++
+		if own != nil {
+			*own = true
+		}
+		rs.start(ctx, result{cursor: c, own: own})
 	} else if own == nil {
 		rs.server.further.Release(1)
 	}
 	return true
 }
 
-// start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
-func (rs *reads) start(ctx context.Context, c *cursor, own *bool) {
-	rs.running++
-	if own != nil {
-		*own = true
+// startHot is like startNext, but begins a hot read. Call it when startNext has no room.
+func (rs *reads) startHot(ctx context.Context, wanted func(*cursor) bool) bool {
+	if !rs.hasCold || len(rs.changed)+len(rs.backlog) == 0 || rs.runningHot == maxReads {
+		return false
 	}
+	if rs.runningHot > 0 && !rs.server.hot.Take(1, 0) {
+		return false
+	}
+	rs.runningHot++
+	if c := dequeue(inTurns(&rs.changed, &rs.backlog, &rs.hotBacklogFirst)); wanted(c) {
+		rs.start(ctx, result{cursor: c, hot: true})
+	} else {
+		rs.endHot()
+	}
+	return true
+}
+
+func (rs *reads) endHot() {
+	if rs.runningHot--; rs.runningHot > 0 {
+		rs.server.hot.Release(1)
+	}
+}
+
+// start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
+func (rs *reads) start(ctx context.Context, r result) {
+	c := r.cursor
 	if c.pages == nil && rs.catchUps < maxCatchUps && (rs.catchUps == 0 || rs.server.catchUps.Take(1, 0)) {
 		c.pages = new(store.CatchUp)
 		rs.catchUps++
 	}
-	start, id, r := c.Start, c.id, result{cursor: c, pages: c.pages, own: own}
-	c.pages, c.interrupted = nil, false
+	start, id := c.Start, c.id
+	r.pages, c.pages, c.interrupted = c.pages, nil, false
 	go func() {
 		r.err = rs.server.inTurn(ctx, rs.client, func() error { return rs.read(ctx, &start, id, &r) })
 		if r.err != nil {
@@ -129,8 +194,11 @@ func (rs *reads) start(ctx context.Context, c *cursor, own *bool) {
 }
 
 // errLargePage says that an early read has not loaded its page, which needs more memory than turnBytes.
-// It does not apply to pages that take turns in reads.large.
+// It does not apply to pages that exceed a piece, which take turns.
 var errLargePage = errors.New("the page is too large for an early read")
+
+// errCold says that a hot read has given up.
+var errCold = errors.New("the page has cold bytes")
 
 // startEarly begins the first read of a stream, unless the server has no room for another early read. The caller receives its
 // result from rs.early, and passes that to rs.finish.
@@ -161,8 +229,8 @@ func (rs *reads) finish(r *result) {
 	if r.release != nil {
 		r.release()
 	}
-	if r.large {
-		<-rs.large
+	if r.large != nil {
+		<-r.large
 	}
 	if r.early {
 		rs.server.early.Release(1)
@@ -171,10 +239,14 @@ func (rs *reads) finish(r *result) {
 		}
 		return
 	}
-	rs.running--
-	if r.own != nil {
+	switch {
+	case r.hot:
+		rs.endHot()
+	case r.own != nil:
+		rs.running--
 		*r.own = false
-	} else {
+	default:
+		rs.running--
 		rs.server.further.Release(1) // only now, so that slow clients cannot fill the memory with pages
 	}
 	c := r.cursor
@@ -199,7 +271,7 @@ func (rs *reads) endCatchUp(c *cursor) {
 // abandon waits for all reads in progress, discards their results, and ends the catch-ups of the given streams. Call it only
 // after the context of those reads has been canceled.
 func (rs *reads) abandon(cursors []*cursor) {
-	for rs.running > 0 {
+	for rs.running+rs.runningHot > 0 {
 		r := <-rs.results
 		rs.finish(&r)
 	}
@@ -212,10 +284,30 @@ func (rs *reads) abandon(cursors []*cursor) {
 	}
 }
 
-// read reads one page of up to turnBytes into r. id is the incarnation (Info.ID) that an earlier read saw, or 0 on the
-// first read. If the stream now has another incarnation, it was deleted and created again, and read returns
+// read is readPage, and notes whether that meets cold bytes. A hot read then fails with errCold.
+func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var cold atomic.Bool
+	hot := r.hot
+	err := rs.readPage(store.OnCold(ctx, func() {
+		cold.Store(true)
+		if hot {
+			cancel()
+		} else {
+			dirty.Wake(rs.metCold)
+		}
+	}), s, id, r)
+	if r.cold = cold.Load(); err != nil && hot && r.cold {
+		return errCold
+	}
+	return err
+}
+
+// readPage reads one page of up to turnBytes into r. id is the incarnation (Info.ID) that an earlier read saw, or 0 on the
+// first read. If the stream now has another incarnation, it was deleted and created again, and it returns
 // stream.ErrNotFound.
-func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err error) {
+func (rs *reads) readPage(ctx context.Context, s *Start, id uint64, r *result) (err error) {
 	q := s.request()
 	q.Searches = rs.client.Searches
 	if reader := rs.server.options.Reader; r.pages != nil {
@@ -234,19 +326,48 @@ func (rs *reads) read(ctx context.Context, s *Start, id uint64, r *result) (err 
 	if id != 0 && r.page.Info.ID != id {
 		return stream.ErrNotFound
 	}
+	if r.hot { // find out before waiting for memory
+		if err := r.page.Preload(ctx); err != nil {
+			return err
+		}
+	}
 	switch size := r.page.Len(); {
 	case size > store.PieceBytes:
+		large := rs.largeCold
+		if r.hot || r.page.Loaded() {
+			large = rs.largeHot
+		}
 		select {
-		case rs.large <- struct{}{}:
-			r.large = true
+		case large <- struct{}{}:
+			r.large = large
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+		if r.page.Info.Folded && r.page.Info.JSON && !r.page.Offsets {
+			if err := rs.readThrough(ctx, s.Name, q); err != nil {
+				return err
+			}
 		}
 	case r.early && (size > turnBytes || r.page.Offsets && size*(1+message.MaxGrowth) > turnBytes):
 		return errLargePage
 	}
 	r.data, r.release, err = rs.client.Load(ctx, r.page)
 	r.inPieces = err == nil && !r.page.Last()
+	return err
+}
+
+// readThrough fetches all pieces of a page and drops them, so that a list does not begin an event
+// while the object store cannot complete it. They stay in the cache if that has room. Only a fold
+// needs this: the search for the end of a large message has already fetched all of it.
+func (rs *reads) readThrough(ctx context.Context, name stream.Name, q store.ReadRequest) error {
+	page, err := rs.server.options.Reader.Read(ctx, name, q)
+	if err != nil {
+		return err
+	}
+	defer page.Release()
+	for err == nil && !page.Last() {
+		err = page.Advance(ctx)
+	}
 	return err
 }
 

@@ -87,3 +87,28 @@ func TestAChangeGetsPastLargePagesThatLackMemory(t *testing.T) {
 		}
 	})
 }
+
+// foldReader returns a fold of two pieces, of which only the first can be fetched.
+type foldReader struct{ store.Reader }
+
+func (r foldReader) Read(ctx context.Context, _ stream.Name, _ store.ReadRequest) (*store.Page, error) {
+	info := stream.Info{JSON: true, Folded: true, Tail: 2 * store.PieceBytes}
+	return store.NewPage(ctx, info, 0, store.Piece{Parts: [][]byte{make([]byte, store.PieceBytes)}}, r, stream.MaxOffset)
+}
+
+func (foldReader) Fetch(context.Context, uint64, uint64) (store.Piece, error) {
+	return store.Piece{}, store.ErrUnavailable
+}
+
+func (foldReader) Close() {}
+
+func TestAFoldThatCannotBeCompletedIsNotBegun(t *testing.T) {
+	load := func(ctx context.Context, page *store.Page) ([]byte, func(), error) {
+		return nil, nil, page.Advance(ctx)
+	}
+	rs := newReads(New(Options{Reader: foldReader{}}), &Client{Name: "a", Load: load})
+	var r result
+	if err := rs.read(t.Context(), &Start{}, 0, &r); err != store.ErrUnavailable || r.inPieces {
+		t.Errorf("the read returns %v, and inPieces is %v", err, r.inPieces)
+	}
+}

@@ -21,9 +21,10 @@ type search struct {
 // searchKey is the context key of a *search that begins only if it reaches a cold span.
 type searchKey struct{}
 
-// begin waits for a place, unless s is nil or has one.
-func (s *search) begin(ctx context.Context) (err error) {
-	if s != nil && s.release == nil {
+// begin is called before cold bytes are read. It waits for a place, unless s is nil or has one.
+func (s *search) begin(ctx context.Context) error {
+	err := store.BeginCold(ctx)
+	if err == nil && s != nil && s.release == nil {
 		s.release, err = s.limiter.Acquire(ctx)
 	}
 	return err

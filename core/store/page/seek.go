@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -33,6 +34,9 @@ func (r *Reader) seekCold(ctx context.Context, of Range, f stream.Found, at stre
 	defer plan.release()
 	if len(plan.Spans) != 1 || plan.Spans[0].Cold == nil {
 		return found, nil
+	}
+	if err := store.BeginCold(ctx); err != nil {
+		return found, err
 	}
 	ends, err := plan.Objects.RecordEnds(ctx, *plan.Spans[0].Cold, of.Name, of.From, of.To)
 	if err != nil {
@@ -167,6 +171,9 @@ func (r *Reader) ends(ctx context.Context, of *Range, plan *Plan, s *stream.Span
 		end, err := r.recordEnd(ctx, &Range{Name: s.Inherited.Source, ID: s.Inherited.SourceID, From: s.From, To: s.To, Ends: true})
 		return []uint64{end}, sourceError(err)
 	case s.Cold != nil:
+		if err := store.BeginCold(ctx); err != nil {
+			return nil, err
+		}
 		ends, err := plan.Objects.RecordEnds(ctx, *s.Cold, of.Name, s.From, s.To)
 		if err != nil {
 			return nil, err
