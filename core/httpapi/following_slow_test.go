@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -112,6 +113,69 @@ func TestAListGetsPastSlowLists(t *testing.T) {
 			}
 			if n := s.reads.Load() - before; n > int64(3*c.messages+c.lists) {
 				t.Errorf("%s: %d reads meanwhile", name, n)
+			}
+		})
+	}
+}
+
+// Each read takes one round trip, so the time of the healthy list counts its waves of reads.
+func TestSlowListsLeaveSharedReadsToOthers(t *testing.T) {
+	const trip, small, large = 30 * time.Millisecond, 250, 30
+	for _, c := range []struct {
+		lists, message int
+		pause          time.Duration // between two reads of 16 KiB
+	}{
+		{5, 130 << 10, time.Hour}, {20, 130 << 10, time.Hour}, {60, 130 << 10, time.Hour},
+		{5, 130 << 10, 200 * time.Millisecond}, {20, 20 << 10, 200 * time.Millisecond},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s, message := serveChats(t, small, "1"+messageEnd, 8<<20), jsonString(c.message)
+			s.h.follows.events.conns.rotate = time.Hour
+			others := numbered("large", large)
+			for _, name := range others {
+				_, err := s.store.Create(t.Context(), &stream.Command{
+					Op: stream.OpCreate, Name: nameOf(name), ContentType: "application/json",
+					Data: []byte(message + messageEnd), Expiry: stream.Forever(), Close: true,
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			s.store.Before = func(op string, _ stream.Name) error {
+				if op == "read" {
+					s.reads.Add(1)
+					time.Sleep(trip)
+				}
+				return nil
+			}
+			var slow sync.WaitGroup
+			for range c.lists {
+				body := s.follow(others...)
+				_, _ = body.Read(make([]byte, 1<<10)) // the first write precedes the reads
+				if c.pause == time.Hour {
+					time.Sleep(time.Second) // so that each list finds the shared reads free
+					continue
+				}
+				slow.Go(func() {
+					var got strings.Builder
+					for err := error(nil); err == nil; _, err = io.CopyN(&got, body, 16<<10) {
+						time.Sleep(c.pause)
+					}
+					if n := strings.Count(got.String(), `x"]}`); n != large || got.Len() < large*c.message {
+						t.Errorf("%v: a slow list got %d messages in %d bytes", c, n, got.Len())
+					}
+				})
+			}
+			time.Sleep(2 * time.Second)
+			began := time.Now()
+			events, _ := io.ReadAll(s.follow(s.names...))
+			n, waves := strings.Count(string(events), `"messages":[1]`), int(time.Since(began)/trip)
+			if n != small || waves > small/10 {
+				t.Errorf("%v: %d of %d messages in %d waves", c, n, small, waves)
+			}
+			slow.Wait()
+			if reads := int(s.reads.Load()) - small; reads > 2*large*c.lists {
+				t.Errorf("%v: the slow lists made %d reads", c, reads)
 			}
 		})
 	}

@@ -161,6 +161,7 @@ type Server struct {
 	early    *quota.Counter // early reads
 	further  *quota.Counter // pages in progress beyond each list's own
 	hot      *quota.Counter // hot reads beyond each list's first
+	slow     *quota.Counter // those of the above that slow lists have
 	catchUps *quota.Counter // beyond each list's first
 }
 
@@ -172,6 +173,7 @@ func New(o Options) *Server {
 		early:    quota.NewCounter(min(max(pages, 1), maxAllEarlyReads)),
 		further:  quota.NewCounter(max(pages, maxReads)),
 		hot:      quota.NewCounter(max(pages/4, maxReads)),
+		slow:     quota.NewCounter(max(pages, maxReads) / 4),
 		catchUps: quota.NewCounter(max(pages, maxCatchUps)),
 	}
 }

@@ -112,6 +112,8 @@ func (l *List) RefusedBytes() (bytes int64) {
 func (l *List) Run(ctx context.Context, refusalsSent func()) {
 	ctx, l.conn = l.server.open(ctx, l.client)
 	l.reads = newReads(l.server, l.client)
+	l.client.Send = l.reads.shares.timed(l.client.Send, l.reads.busy)
+	l.client.Begin = l.reads.shares.timed(l.client.Begin, l.reads.busy)
 	defer func() { l.reads.abandon(l.cursors) }()
 	defer l.channels.close()
 	defer l.conn.close()
@@ -210,7 +212,7 @@ func (l *List) step(ctx context.Context) {
 	if l.untried == 0 {
 		l.conn.beginLifetime()
 	}
-	if len(l.reads.results)+len(l.reads.early) == 0 {
+	if l.reads.ready.Load() == 0 {
 		l.conn.flush()
 	}
 	if l.open.Streams == 0 {
@@ -311,6 +313,7 @@ func (l *List) reread(c *cursor, queue *[]*cursor) {
 }
 
 func (l *List) finishRead(ctx context.Context, r *result) {
+	l.reads.unshare(r) // before a write can block; a list sends only one page at a time
 	if ctx.Err() == nil && r.cursor.phase != done {
 		l.takeResult(r)
 	}
@@ -320,7 +323,12 @@ func (l *List) finishRead(ctx context.Context, r *result) {
 func (l *List) takeResult(r *result) {
 	c := r.cursor
 	c.cold = r.cold && (r.err != nil || !r.page.AtTail)
-	if r.err == errLargePage || r.err == errCold {
+	if r.err == errGivenUp && c.id != 0 && !c.lagging {
+		c.phase = idle
+		l.reread(c, &l.reads.changed)
+		return
+	}
+	if r.err == errLargePage || r.err == errCold || r.err == errGivenUp {
 		c.phase = idle
 		l.reread(c, l.reads.backlogOf(c))
 		return

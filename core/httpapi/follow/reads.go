@@ -36,8 +36,12 @@ const (
 //
 // It is not safe for concurrent use.
 type reads struct {
-	server  *Server
-	client  *Client
+	server *Server
+	client *Client
+	shares *shares
+
+	// The channels have no buffer, so that a read can drop its page until the list takes it.
+	ready   *atomic.Int64 // reads that have ended and are not finished
 	results chan result
 	early   chan result // results of early reads, which a new change must not queue behind; nil while none runs
 
@@ -63,6 +67,7 @@ type reads struct {
 	// serves both queues in turn. The second serves only streams that have just changed, so that
 	// they do not wait for a slow read of a backlog.
 	ownFirst, ownSecond bool
+	ownHot              bool // likewise, one hot read needs no room in Server.hot
 }
 
 type result struct {
@@ -76,7 +81,8 @@ type result struct {
 	cold     bool          // the read met cold bytes
 	large    chan struct{} // reads.largeHot or reads.largeCold, if it has an element there
 	inPieces bool          // page is at its first piece, and is not released yet
-	own      *bool         // reads.ownFirst or reads.ownSecond; nil for other reads
+	own      *bool         // reads.ownFirst, ownSecond or ownHot; nil for other reads
+	share    *share        // the room of those other reads, until it is released
 
 	err    error
 	resume *stream.Offset // where the client could continue after err; may be nil
@@ -84,10 +90,14 @@ type result struct {
 
 func newReads(s *Server, client *Client) reads {
 	return reads{
-		server: s, client: client, results: make(chan result, maxReads+1), metCold: make(chan struct{}, 1),
+		server: s, client: client, shares: &shares{ofSlow: s.slow}, ready: new(atomic.Int64),
+		results: make(chan result), metCold: make(chan struct{}, 1),
 		largeHot: make(chan struct{}, 1), largeCold: make(chan struct{}, 1),
 	}
 }
+
+// busy reports whether a read is in progress.
+func (rs *reads) busy() bool { return rs.running+rs.runningHot+rs.runningEarly > 0 }
 
 // backlogOf returns the queue for a stream that has more to read.
 func (rs *reads) backlogOf(c *cursor) *[]*cursor {
@@ -125,12 +135,15 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 	}
 	hasRoom := rs.running < maxReads
 	var own *bool
+	var room *share
 	if !rs.ownFirst {
 		own = &rs.ownFirst
+	} else if hasRoom {
+		room = rs.shares.take(ctx, rs.server.further)
 	}
 	queue := &rs.changed
 	switch {
-	case hasRoom && (own != nil || rs.server.further.Take(1, 0)):
+	case hasRoom && (own != nil || room != nil):
 		rs.backlogFirst = !rs.backlogFirst
 		if len(rs.changed) == 0 || rs.backlogFirst && len(rs.backlog)+len(rs.cold) > 0 {
 			queue = inTurns(&rs.backlog, &rs.cold, &rs.coldFirst)
@@ -145,9 +158,9 @@ func (rs *reads) startNext(ctx context.Context, wanted func(*cursor) bool) bool 
 		if own != nil {
 			*own = true
 		}
-		rs.start(ctx, result{cursor: c, own: own})
-	} else if own == nil {
-		rs.server.further.Release(1)
+		rs.start(ctx, result{cursor: c, own: own, share: room})
+	} else {
+		rs.shares.release(room)
 	}
 	return true
 }
@@ -157,22 +170,20 @@ func (rs *reads) startHot(ctx context.Context, wanted func(*cursor) bool) bool {
 	if !rs.hasCold || len(rs.changed)+len(rs.backlog) == 0 || rs.runningHot == maxReads {
 		return false
 	}
-	if rs.runningHot > 0 && !rs.server.hot.Take(1, 0) {
+	r := result{hot: true}
+	if !rs.ownHot {
+		r.own = &rs.ownHot
+	} else if r.share = rs.shares.take(ctx, rs.server.hot); r.share == nil {
 		return false
 	}
-	rs.runningHot++
-	if c := dequeue(inTurns(&rs.changed, &rs.backlog, &rs.hotBacklogFirst)); wanted(c) {
-		rs.start(ctx, result{cursor: c, hot: true})
+	if r.cursor = dequeue(inTurns(&rs.changed, &rs.backlog, &rs.hotBacklogFirst)); wanted(r.cursor) {
+		rs.runningHot++
+		rs.ownHot = true
+		rs.start(ctx, r)
 	} else {
-		rs.endHot()
+		rs.shares.release(r.share)
 	}
 	return true
-}
-
-func (rs *reads) endHot() {
-	if rs.runningHot--; rs.runningHot > 0 {
-		rs.server.hot.Release(1)
-	}
 }
 
 // start begins a read in the background. The caller receives its result from rs.results, and passes that to rs.finish.
@@ -182,16 +193,39 @@ func (rs *reads) start(ctx context.Context, r result) {
 		c.pages = new(store.CatchUp)
 		rs.catchUps++
 	}
-	start, id := c.Start, c.id
 	r.pages, c.pages, c.interrupted = c.pages, nil, false
-	go func() {
-		r.err = rs.server.inTurn(ctx, rs.client, func() error { return rs.read(ctx, &start, id, &r) })
-		if r.err != nil {
-			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
-		}
-		rs.results <- r
-	}()
+	go rs.run(ctx, c.Start, c.id, r, rs.results)
 }
+
+// run performs a read and sends its result. If the read loses its share first, it frees all that it
+// holds at once, because the list may be blocked in a write.
+func (rs *reads) run(ctx context.Context, start Start, id uint64, r result, results chan<- result) {
+	var lost <-chan struct{}
+	if r.share != nil {
+		ctx, lost = r.share.ctx, r.share.ctx.Done()
+	}
+	if r.early {
+		r.err = rs.read(ctx, &start, id, &r)
+	} else {
+		r.err = rs.server.inTurn(ctx, rs.client, func() error { return rs.read(ctx, &start, id, &r) })
+	}
+	if r.err != nil {
+		r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
+	}
+	rs.ready.Add(1)
+	if r.share == nil || ctx.Err() == nil {
+		select {
+		case results <- r:
+			return
+		case <-lost:
+		}
+	}
+	rs.free(&r)
+	results <- result{cursor: r.cursor, pages: r.pages, early: r.early, hot: r.hot, cold: r.cold, err: errGivenUp}
+}
+
+// errGivenUp says that a read has lost its share, and has to be repeated.
+var errGivenUp = errors.New("the list is too slow to read ahead")
 
 // errLargePage says that an early read has not loaded its page, which needs more memory than turnBytes.
 // It does not apply to pages that exceed a piece, which take turns.
@@ -203,26 +237,20 @@ var errCold = errors.New("the page has cold bytes")
 // startEarly begins the first read of a stream, unless the server has no room for another early read. The caller receives its
 // result from rs.early, and passes that to rs.finish.
 func (rs *reads) startEarly(ctx context.Context, c *cursor) bool {
-	if !rs.server.early.Take(1, 0) {
+	room := rs.shares.take(ctx, rs.server.early)
+	if room == nil {
 		return false
 	}
 	if rs.early == nil {
-		rs.early = make(chan result, maxReads)
+		rs.early = make(chan result)
 	}
 	rs.runningEarly++
-	start, results := c.Start, rs.early
-	go func() {
-		r := result{cursor: c, early: true}
-		if r.err = rs.read(ctx, &start, 0, &r); r.err != nil {
-			r.resume, r.err = rs.resumeAt(ctx, &start, r.err)
-		}
-		results <- r
-	}()
+	go rs.run(ctx, c.Start, 0, result{cursor: c, early: true, share: room}, rs.early)
 	return true
 }
 
-// finish releases a result. The stream keeps its catch-up if the next page is going to be read.
-func (rs *reads) finish(r *result) {
+// free releases the page of a result and its room in the shared limits.
+func (rs *reads) free(r *result) {
 	if r.inPieces {
 		r.page.Release()
 	}
@@ -232,25 +260,38 @@ func (rs *reads) finish(r *result) {
 	if r.large != nil {
 		<-r.large
 	}
+	r.page, r.data = nil, nil
+	rs.unshare(r)
+}
+
+// unshare releases a result's room in the shared limits. A page keeps that room while it waits for
+// the list, so that slow clients cannot fill the memory with pages.
+func (rs *reads) unshare(r *result) {
+	rs.shares.release(r.share)
+	r.share = nil
+}
+
+// finish releases a result. The stream keeps its catch-up if the next page is going to be read.
+func (rs *reads) finish(r *result) {
+	more := r.err == nil && !r.page.AtTail
+	rs.free(r)
+	rs.ready.Add(-1)
 	if r.early {
-		rs.server.early.Release(1)
 		if rs.runningEarly--; rs.runningEarly == 0 {
 			rs.early = nil
 		}
 		return
 	}
-	switch {
-	case r.hot:
-		rs.endHot()
-	case r.own != nil:
+	if r.hot {
+		rs.runningHot--
+	} else {
 		rs.running--
+	}
+	if r.own != nil {
 		*r.own = false
-	default:
-		rs.running--
-		rs.server.further.Release(1) // only now, so that slow clients cannot fill the memory with pages
 	}
 	c := r.cursor
-	if c.pages = r.pages; r.err != nil || r.page.AtTail || c.interrupted || c.phase == done {
+	if c.pages = r.pages; !more || c.interrupted || c.phase == done {
 		rs.endCatchUp(c)
 	}
 }
@@ -348,6 +389,8 @@ func (rs *reads) readPage(ctx context.Context, s *Start, id uint64, r *result) (
 				return err
 			}
 		}
+		// The list's other large pages keep their shares while this one lacks memory.
+		defer rs.shares.watch(slowAfter)()
 	case r.early && (size > turnBytes || r.page.Offsets && size*(1+message.MaxGrowth) > turnBytes):
 		return errLargePage
 	}

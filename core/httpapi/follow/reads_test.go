@@ -79,8 +79,8 @@ func TestAChangeGetsPastLargePagesThatLackMemory(t *testing.T) {
 		start()
 		rs.changed = []*cursor{{}, {}}
 		for range 2 {
-			if start(); len(rs.results) != 1 || rs.running != maxReads+1 {
-				t.Fatalf("%d of %d reads have ended, want that of one change", len(rs.results), rs.running)
+			if start(); rs.ready.Load() != 1 || rs.running != maxReads+1 {
+				t.Fatalf("%d of %d reads have ended, want that of one change", rs.ready.Load(), rs.running)
 			}
 			r := <-rs.results
 			rs.finish(&r)
