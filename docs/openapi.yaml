@@ -376,6 +376,12 @@ paths:
               schema: { $ref: "#/components/schemas/offset" }
             Stream-Snapshot-Digest:
               schema: { type: string }
+            Stream-Forked-From:
+              description: URL path of a fork's source, percent-encoded, if the client may read that source. It may be deleted.
+              schema: { type: string }
+            Stream-Fork-Offset:
+              description: With `Stream-Forked-From`, the offset in the source at which the fork leaves it, including any sub-offset.
+              schema: { $ref: "#/components/schemas/offset" }
         "404":
           description: There is no such stream.
         default:
@@ -921,6 +927,18 @@ paths:
             Include the attributes of the streams that the client may read. A page then ends after 1 MiB of them. With `live`,
             a change of attributes causes an event.
           schema: { type: boolean, default: false }
+        - name: usage
+          in: query
+          description: |
+            List all streams that count toward the bucket's usage and that the client may read, including deleted ones and
+            pending forks, with `stored_bytes`. A page ends after 1,000 names of forks. Not with `live` or `attrs`.
+          schema: { type: boolean, default: false }
+        - name: deleted
+          in: query
+          description: |
+            Like `usage`, but list only the deleted or expired streams that forks still pin. Servers up to 0.7 ignore both
+            parameters, so check `status`.
+          schema: { type: boolean, default: false }
         - &prefixParameter
           name: prefix
           in: query
@@ -962,15 +980,33 @@ paths:
                       properties:
                         stream_id: { type: string }
                         identity: { $ref: "#/components/schemas/identity" }
-                        status: { type: string, enum: [Open, Closed] }
+                        status:
+                          description: "`deleted` and `pending`, a fork that is being created, occur only with `usage` or `deleted`."
+                          type: string
+                          enum: [Open, Closed, deleted, pending]
                         content_type: { type: string }
                         tail_offset:
                           description: Position of the tail in bytes. For reads, use `next_offset`.
                           type: integer
                         next_offset: { $ref: "#/components/schemas/offset" }
-                        size: { type: integer }
+                        size: { type: integer, description: "Retained bytes that are not inherited. Of a deleted stream, `stored_bytes`." }
                         created_at_ms: { type: integer }
                         last_write_at_ms: { type: integer }
+                        stored_bytes:
+                          description: |
+                            With `usage` or `deleted`, the stream's part of the bucket's `bytes`. That includes its snapshot, its
+                            fold, trimmed bytes that forks pin, and its copy of what it inherits from another bucket.
+                          type: integer
+                        metadata_bytes: { type: integer, description: "With `usage` or `deleted`, the bytes of its attributes." }
+                        expired: { type: boolean, description: "The deleted stream has expired and is in its grace period, so only its bytes count." }
+                        fork_count: { type: integer, description: "With `usage` or `deleted`, the number of forks that read from it." }
+                        forks:
+                          description: |
+                            If forks pin a deleted stream or trimmed bytes: the `stream_id` of those among the first 100 in this
+                            bucket that the client may read. A fork may itself be deleted and pinned.
+                          type: array
+                          maxItems: 100
+                          items: { type: string }
                         attrs:
                           description: With `attrs=true`, if the client may read the stream. Empty if it has no attributes.
                           type: object

@@ -121,6 +121,16 @@ func (a authorizer) allowed(r *http.Request, op access.Operation, name stream.Na
 	return err
 }
 
+// mayRead reports whether the client may read a stream that the response could mention. It fails if
+// the policy cannot decide, for example because the client's access token cannot be verified now.
+func (a authorizer) mayRead(r *http.Request, name stream.Name) (bool, error) {
+	err := a.allowed(access.Probe(r), access.Read, name)
+	if errors.Is(err, access.ErrDenied) || errors.Is(err, stream.ErrNotFound) || errors.Is(err, access.ErrUnauthenticated) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 var errRevoked = errors.New("the permission to read was revoked")
 
 // revocable is a ResponseWriter whose response is cut short if the client's permission is revoked. After a revocation,

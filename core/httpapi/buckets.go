@@ -34,6 +34,9 @@ type Buckets interface {
 	// Streams lists the streams whose names begin with the given prefix and sort after the given name, in name order.
 	// It returns at most limit streams, and reports whether there are more.
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
+	// Charges is like Streams, but returns the selected streams, each with its Info.Charge. A page
+	// may end before limit, but is empty only if there are no more.
+	Charges(ctx context.Context, which stream.Selection, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
 // bucketHandler creates, describes, configures, lists and deletes buckets.

@@ -54,12 +54,33 @@ func (h *creator) create(w http.ResponseWriter, r *http.Request, t target) error
 	result, err := h.writer.Create(r.Context(), c)
 	b.release(err == nil)
 	if result, err = h.checkAbsent(r, t.name, absent, result, err); err != nil {
-		h.errs.fail(w, r, err, result)
+		h.errs.fail(w, r, h.explainConflict(r, t.name, err), result)
 		return nil
 	}
 	setRecords(w.Header(), createdRecords(&result, initial))
 	h.created(w, r, t, &result)
 	return nil
+}
+
+// pinnedNameError is stream.ErrExists for the name of a deleted stream that forks still read.
+type pinnedNameError struct{}
+
+func (pinnedNameError) Error() string {
+	return "the name belongs to a deleted stream, and is free once no fork reads from that"
+}
+
+// Unwrap returns stream.ErrExists.
+func (pinnedNameError) Unwrap() error { return stream.ErrExists }
+
+// explainConflict returns the error of a failed creation. The state machine has one error for a
+// stream with another configuration and for a deleted one, so explainConflict looks the name up.
+func (h *creator) explainConflict(r *http.Request, name stream.Name, err error) error {
+	if errors.Is(err, stream.ErrExists) {
+		if _, failed := h.present.Head(r.Context(), name); errors.Is(failed, stream.ErrGone) {
+			return pinnedNameError{}
+		}
+	}
+	return err
 }
 
 // authorizeSource returns nil if the client may fork the source. A fork pins a source in its own bucket, and copies any other.

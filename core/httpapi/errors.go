@@ -203,7 +203,22 @@ func problemOf(err error) problem.Problem {
 	case errors.Is(err, store.ErrUnavailable), rule.Err == context.DeadlineExceeded, rule.Err == context.Canceled:
 		err = store.Public(err)
 	}
-	return rule.Problem(err.Error())
+	return rule.Problem(err.Error() + howToLook(err))
+}
+
+// howToLook returns the end of the message for a refusal that the default listing may not explain.
+// It names no stream, because the client may not be allowed to read that.
+func howToLook(err error) string {
+	switch {
+	case errors.Is(err, stream.ErrGone), errors.Is(err, pinnedNameError{}):
+		return "; to see the forks, list the bucket's streams with deleted=true (ursula stream ls --deleted)"
+	case errors.Is(err, stream.ErrBucketFull):
+		return "; list the bucket's streams with usage=true to see what counts, " +
+			"or with deleted=true (ursula stream ls --deleted) for the deleted ones that forks keep"
+	case errors.Is(err, stream.ErrBucketNotEmpty):
+		return "; list its streams with usage=true, which includes forks that are being created"
+	}
+	return ""
 }
 
 // abort breaks off a response that has begun but cannot be completed. It is too late for an error status, and the

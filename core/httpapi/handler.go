@@ -78,7 +78,7 @@ func New(opts Options) *Handler {
 		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
 	}
 	h.reads = &readHandler{
-		reader: o.Reader, present: o.Present, locator: locator, pages: pages, pageBytes: o.PageBytes,
+		auth: auth, reader: o.Reader, present: o.Present, locator: locator, pages: pages, pageBytes: o.PageBytes,
 		cachings: cachings, advisor: advisor, ids: ids, liveSlots: fair.New(int64(o.LiveReaders)), lowMemory: o.Short,
 		polls: &longPoller{
 			reader: o.Reader, tails: o.Tails, isTail: o.IsTail, timeout: o.LongPoll,

@@ -25,11 +25,29 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	describeHistory(head, &info)
 	setSnapshot(head, &info)
 	describeFold(head, &info)
+	h.describeFork(head, r, t, &info)
 	status, err := headStatus(w, r, &info)
 	if err == nil {
 		w.WriteHeader(status)
 	}
 	return err
+}
+
+// describeFork names the source of a fork and the fork point, if the client may read that source.
+// The response then depends on the client, so no cache may store it. If the policy cannot decide
+// now, the headers are left out, because the client may still read the fork itself.
+func (h *readHandler) describeFork(head http.Header, r *http.Request, t target, info *stream.Info) {
+	if info.Fork == nil {
+		return
+	}
+	source := info.Fork.Origin()
+	if readable, _ := h.auth.mayRead(r, source); !readable {
+		return
+	}
+	if path, ok := t.pathOf(source); ok {
+		head[hForkedFrom] = []string{path}
+		head[hForkOffset] = []string{info.Written(info.Fork.At).String()} // inherited bytes keep their offsets
+	}
 }
 
 // setAge sets the Age header to the seconds since the stream's state (info) was last known to be current. A node's

@@ -62,7 +62,7 @@ const (
 		"Retry-After, Vary, WWW-Authenticate, Stream-TTL, Stream-Expires-At, Stream-Next-Offset, " +
 		"Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-Extensions, Stream-SSE-Data-Encoding, " +
 		"Stream-Record-First, Stream-Record-Start, Stream-Record-Next, Stream-Digest, Stream-Digest-Start, Stream-Data-Content-Type, " +
-		"Stream-Identity, Stream-Created-At, Stream-Compaction, Stream-Compacted-Offset, " +
+		"Stream-Forked-From, Stream-Fork-Offset, Stream-Identity, Stream-Created-At, Stream-Compaction, Stream-Compacted-Offset, " +
 		"Link, Stream-Ignored-Headers, Stream-Ignored-Parameters, Stream-Retained-Offset, Stream-Snapshot-Offset, Stream-Snapshot-Digest, " +
 		"Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq"
 )

@@ -2,13 +2,11 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 
-	"ursula/core/httpapi/access"
 	"ursula/core/httpapi/follow"
 	"ursula/core/stream"
 )
@@ -17,10 +15,13 @@ import (
 const maxListedAttributes = 1 << 20
 
 // wantsAttributes parses the parameter attrs.
-func wantsAttributes(query url.Values) (bool, error) {
-	value := query.Get("attrs")
-	if query.Has("attrs") && value != "true" && value != "false" {
-		return false, fmt.Errorf("%w: attrs=%.20q is neither true nor false", errParameter, value)
+func wantsAttributes(query url.Values) (bool, error) { return boolParameter(query, "attrs") }
+
+// boolParameter parses a parameter of a listing that is true or false, and false by default.
+func boolParameter(query url.Values, name string) (bool, error) {
+	value := query.Get(name)
+	if query.Has(name) && value != "true" && value != "false" {
+		return false, fmt.Errorf("%w: %s=%.20q is neither true nor false", errParameter, name, value)
 	}
 	return value == "true", nil
 }
@@ -63,15 +64,15 @@ func (h *streamLister) addWithAttributes(ctx context.Context, r *http.Request, l
 	return nil
 }
 
-// readable returns the names of those streams that the client may read. It fails if the policy cannot decide, for
-// example because the client's access token cannot be verified now.
+// readable returns the names of those streams that the client may read. It fails as mayRead does.
 func (h *streamLister) readable(r *http.Request, streams []stream.Info) (names []stream.Name, err error) {
 	for i := range streams {
-		switch err := h.auth.allowed(r, access.Read, streams[i].Name); {
-		case err == nil:
-			names = append(names, streams[i].Name)
-		case !errors.Is(err, access.ErrDenied) && !errors.Is(err, stream.ErrNotFound) && !errors.Is(err, access.ErrUnauthenticated):
+		readable, err := h.auth.mayRead(r, streams[i].Name)
+		if err != nil {
 			return nil, err
+		}
+		if readable {
+			names = append(names, streams[i].Name)
 		}
 	}
 	return names, nil

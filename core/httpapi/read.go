@@ -20,6 +20,7 @@ import (
 // readHandler serves GET and HEAD of streams. It serves catch-up reads itself. It checks long-polls and SSE reads
 // against the limits on live reads, and then passes them to their own handlers.
 type readHandler struct {
+	auth      authorizer
 	reader    store.Reader
 	present   store.Reader
 	locator   *locator

@@ -33,6 +33,8 @@ type streamDocument struct {
 	Expires     int64  `json:"expires_at_ms,omitempty"`
 
 	Attributes json.RawMessage `json:"attrs,omitempty"`
+
+	*chargeDocument
 }
 
 func (l *streamList) add(d streamDocument) {
@@ -61,8 +63,16 @@ func (h *streamLister) servePage(w http.ResponseWriter, r *http.Request, t targe
 	if err != nil {
 		return err
 	}
+	which, err := parseSelection(r.URL.Query())
+	if err != nil {
+		return err
+	}
 	if err := checkBucket(r.Context(), h.buckets, t.bucket); err != nil {
 		return err
+	}
+	if which != "" {
+		bytes := int64(max(q.limit, minRepeatedLimit))*listedBytes + namedForksBytes
+		return h.lists.serve(w, r, q.client, bytes, func() (any, error) { return h.listCharges(r, t.bucket, which, q) })
 	}
 	bytes := int64(q.limit) * listedBytes
 	if attributes { // once for the page, and once for the lookups in progress or the encoded JSON
@@ -76,7 +86,7 @@ func (h *streamLister) servePage(w http.ResponseWriter, r *http.Request, t targe
 		}
 		list := &streamList{Bucket: t.bucket, Prefix: q.prefix, Streams: make([]streamDocument, 0, len(found)), More: more}
 		if attributes {
-			return list, h.addWithAttributes(r.Context(), access.Subsequent(r), list, found)
+			return list, h.addWithAttributes(r.Context(), r, list, found)
 		}
 		for i := range found {
 			list.add(h.entryOf(&found[i]))

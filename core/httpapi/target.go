@@ -99,6 +99,27 @@ func (t target) url() string {
 	return escaped("/" + cmp.Or(string(t.name), t.bucket))
 }
 
+// pathOf returns the URL path of another stream, percent-encoded. It prefers the form that the
+// request used, but some names fit only one form. ok is false if no URL has the name.
+func (t target) pathOf(name stream.Name) (path string, ok bool) {
+	roots := []string{"", RootOf(name.Bucket())}
+	switch {
+	case t.root != "" && t.bucket == name.Bucket():
+		roots = []string{t.root, ""}
+	case name.Bucket() == stream.DefaultBucket:
+		roots = []string{Root}
+	case t.root != "":
+		slices.Reverse(roots)
+	}
+	for _, root := range roots {
+		path = target{root: root, name: name}.url()
+		if parsed, err := parseSource(path, t); err == nil && parsed == name {
+			return path, true
+		}
+	}
+	return "", false
+}
+
 // subresource returns the URL path of one of the stream's subresources. part is the subresource's name. at is an offset
 // and query is a query string; both may be empty. Below a root, the offset goes into the query. In a short URL, it is
 // the last path segment.

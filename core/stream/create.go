@@ -140,7 +140,7 @@ func sameFork(s *state, asked *Fork) bool {
 		return kept == asked
 	}
 	info := s.info()
-	return kept.origin() == asked.Source && kept.Sub == asked.Sub && kept.Inherits == asked.Inherits &&
+	return kept.Origin() == asked.Source && kept.Sub == asked.Sub && kept.Inherits == asked.Inherits &&
 		(asked.Requested.Position == CurrentTail || info.Resolve(asked.Requested).Same(info.Resolve(s.requested())))
 }
 

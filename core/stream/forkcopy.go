@@ -31,8 +31,8 @@ func (f *Fork) token() string {
 	return token
 }
 
-// origin returns the name of the stream that the client forked, even if the fork now reads from a private copy of it.
-func (f *Fork) origin() Name {
+// Origin returns the name of the stream that the client forked, even if the fork now reads from a private copy of it.
+func (f *Fork) Origin() Name {
 	if _, origin, detached := strings.Cut(f.Ref, originSeparator); detached {
 		return Name(origin)
 	}

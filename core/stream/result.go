@@ -61,6 +61,8 @@ type Info struct {
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 
+	Charge *Charge `json:",omitempty"` // set only by ListCharged
+
 	Fold   *Fold `json:"-"` // the current fold, or nil; not to be modified; not set in results and in listings of other nodes
 	Folded bool  `json:"-"` // set only in a page that begins in the fold: positions before Fold.At are then those of the fold
 }

@@ -261,3 +261,32 @@ func (t *streamSet) scanRetained(visit func(Name, *state) bool) {
 		more = visit(cached[0].name, cached[0])
 	}
 }
+
+// ascendRetained is like ascend, but of the streams that are not cached it reads only those that
+// eachRetained visits. One that no longer is among them may be visited as a tombstone.
+func (t *streamSet) ascendRetained(startName Name, visit func(*state) bool) {
+	cache := tree(&t.cache).Iter()
+	cached, more := cache.Seek(startName), true
+	if t.disk != nil {
+		err := t.disk.merge(t.disk.stack, secondaryKey(keyRetained, 0, startName), []byte{keyRetained + 1}, func(key, value []byte, _ *layer) bool {
+			name, hidden := nameOf(key), false
+			for more && cached && cache.Key() <= name {
+				hidden = cache.Key() == name
+				more, cached = visit(cache.Value()), cache.Next()
+			}
+			switch {
+			case !more || hidden:
+			case len(value) == 0:
+				more = visit(&state{name: name, absent: true})
+			default:
+				s, err := t.disk.get(name)
+				more = t.check(err) && visit(s)
+			}
+			return more
+		})
+		more = t.check(err) && more
+	}
+	for ; more && cached; cached = cache.Next() {
+		more = visit(cache.Value())
+	}
+}

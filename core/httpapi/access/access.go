@@ -109,6 +109,17 @@ func Subsequent(r *http.Request) *http.Request {
 // request.
 func IsSubsequent(r *http.Request) bool { return r.Context().Value(subsequentKey{}) != nil }
 
+type probeKey struct{}
+
+// Probe is like Subsequent, for a question that only decides what a response mentions. The request
+// goes on whatever the answer is, so the policy must not log or count a refusal.
+func Probe(r *http.Request) *http.Request {
+	return Subsequent(r.WithContext(context.WithValue(r.Context(), probeKey{}, true)))
+}
+
+// IsProbe reports whether r was returned by Probe.
+func IsProbe(r *http.Request) bool { return r.Context().Value(probeKey{}) != nil }
+
 // AllowAll allows everything.
 type AllowAll struct{}
 

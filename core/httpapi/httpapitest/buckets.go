@@ -2,6 +2,7 @@ package httpapitest
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"ursula/core/store/namespace"
@@ -41,6 +42,24 @@ func (b Buckets) Streams(_ context.Context, prefix string, after stream.Name, li
 		return !more
 	})
 	return found, more, nil
+}
+
+// Charges lists streams with what they add to the usage of their bucket.
+func (b Buckets) Charges(_ context.Context, which stream.Selection, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
+	b.store.mu.Lock()
+	defer b.store.mu.Unlock()
+	all, _ := b.store.machine.ListCharged(which, prefix, max(stream.Name(prefix), after+"\x00"), b.store.now(), math.MaxInt)
+	bucket := stream.Name(prefix).Bucket() + "/"
+	forks, _ := b.store.machine.ListForks(bucket, stream.Name(bucket), math.MaxInt)
+	found := all[:min(len(all), limit)]
+	for _, s := range found {
+		for _, f := range forks {
+			if c := s.Charge; c.Pinned && f.Fork.SourceID == s.ID && len(c.Forks) < stream.MaxNamedForks {
+				c.Forks = append(c.Forks, f.Name)
+			}
+		}
+	}
+	return found, len(all) > limit, nil
 }
 
 // registry adapts Store to the interface that namespace.Registry needs.

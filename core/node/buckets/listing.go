@@ -22,6 +22,8 @@ type Listing struct {
 	first  stream.Name
 	limit  int
 
+	charged stream.Selection // set for a call of Service.Charges
+
 	asked    map[uint32]bool // groups that have a cursor
 	found    []*stream.Info  // the smallest names so far, at most limit+1
 	Received int             // streams in all answers so far
@@ -78,7 +80,10 @@ func (l *Listing) ask(ctx context.Context, round []*listCursor) error {
 	all.SetLimit(replica.GroupsAtOnce)
 	for _, c := range round {
 		all.Go(func() (err error) {
-			c.answer, err = l.groups.List(ctx, c.group, forward.List{Prefix: l.prefix, First: c.first, Limit: c.batch})
+			c.answer, err = l.groups.List(ctx, c.group, forward.List{Prefix: l.prefix, First: c.first, Limit: c.batch, Charged: l.charged})
+			if err == nil && l.charged != "" && !c.answer.Charged {
+				return replica.NeedsUpgrade()
+			}
 			return err
 		})
 	}

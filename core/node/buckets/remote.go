@@ -30,6 +30,7 @@ const (
 	open      operation = "open"
 	usage     operation = "usage"
 	streams   operation = "streams"
+	charges   operation = "charges"
 )
 
 // request is the payload of a call, in JSON (docs/internals/formats/forward.md).
@@ -41,6 +42,7 @@ type request struct {
 	Stream    stream.Name        `json:"stream,omitempty"`  // to open, or after which streams are listed
 	Prefix    string             `json:"prefix,omitempty"`
 	Limit     int                `json:"limit,omitempty"`
+	Selection stream.Selection   `json:"selection,omitempty"`
 }
 
 // answer is the response to a call, in JSON.
@@ -113,6 +115,11 @@ func (r *request) execute(ctx context.Context, b Service) (a answer, err error) 
 		*a.Usage, err = b.Usage(ctx, r.Bucket)
 	case streams:
 		a.Streams, a.More, err = b.Streams(ctx, r.Prefix, r.Stream, min(max(r.Limit, 0), maxListedStreams))
+	case charges:
+		if r.Selection != stream.AllCharged && r.Selection != stream.PinnedDeleted {
+			return a, fmt.Errorf("unknown selection of streams: %.20q", r.Selection)
+		}
+		a.Streams, a.More, err = b.Charges(ctx, r.Selection, r.Prefix, r.Stream, min(max(r.Limit, 0), maxListedStreams))
 	default:
 		err = fmt.Errorf("unknown operation on buckets: %.20q", r.Operation)
 	}
@@ -279,5 +286,11 @@ func (c *Client) Usage(ctx context.Context, bucket string) (stream.BucketUsage, 
 // Streams implements Service. It returns at most 1000.
 func (c *Client) Streams(ctx context.Context, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
 	a, err := c.ask(ctx, request{Operation: streams, Prefix: prefix, Stream: after, Limit: limit})
+	return a.Streams, a.More, err
+}
+
+// Charges implements Service. It returns at most 1000. Members up to release 0.7 do not answer.
+func (c *Client) Charges(ctx context.Context, which stream.Selection, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
+	a, err := c.ask(ctx, request{Operation: charges, Selection: which, Prefix: prefix, Stream: after, Limit: limit})
 	return a.Streams, a.More, err
 }

@@ -67,6 +67,11 @@ func (h *here) Streams(_ context.Context, prefix string, after stream.Name, limi
 	return found, true, h.ask("streams", prefix, after, limit)
 }
 
+func (h *here) Charges(_ context.Context, which stream.Selection, prefix string, after stream.Name, limit int) ([]stream.Info, bool, error) {
+	charge := &stream.Charge{Bytes: 5, MetadataBytes: 2, Deleted: true, Expired: true, ForkCount: 2, Pinned: true, Forks: []stream.Name{"docs/b"}}
+	return []stream.Info{{Name: after + "1", ID: 9, Charge: charge}}, true, h.ask("charges", which, prefix, after, limit)
+}
+
 // operations calls each method, and returns what it has returned.
 func operations(ctx context.Context) map[string]func(b buckets.Service) []any {
 	results := func(all ...any) []any { return all }
@@ -80,6 +85,9 @@ func operations(ctx context.Context) map[string]func(b buckets.Service) []any {
 		"open":      func(b buckets.Service) []any { return results(b.Open(ctx, "docs/a")) },
 		"usage":     func(b buckets.Service) []any { return results(b.Usage(ctx, "docs")) },
 		"streams":   func(b buckets.Service) []any { return results(b.Streams(ctx, "docs/a", "docs/a1", 3)) },
+		"charges": func(b buckets.Service) []any {
+			return results(b.Charges(ctx, stream.PinnedDeleted, "docs/a", "docs/a1", 3))
+		},
 	}
 }
 

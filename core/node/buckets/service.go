@@ -37,6 +37,9 @@ type Service interface {
 	// Streams returns at most limit streams whose names begin with a prefix and come after a name, in order, and
 	// whether there are more. A stream that is created or deleted meanwhile may be missing; any other is listed once.
 	Streams(ctx context.Context, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
+	// Charges is like Streams, but returns the selected streams, each with its Info.Charge. A page
+	// may end before limit, but is empty only if there are no more.
+	Charges(ctx context.Context, which stream.Selection, prefix string, after stream.Name, limit int) (found []stream.Info, more bool, err error)
 }
 
 // Proposer sends commands to a group's leader, and follows splits.

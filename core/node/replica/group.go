@@ -246,6 +246,10 @@ func (g *Group) List(ctx context.Context, q forward.List) (listed forward.Listed
 	case q.Metadata:
 	case q.Leftovers != "" || q.ForksOf != "":
 		return g.search(ctx, q)
+	case q.Charged != "":
+		return g.charged(ctx, q)
+	case len(q.Sources) > 0:
+		return g.forks(ctx, q)
 	case q.Bucket == "":
 		return g.stamped(ctx, q)
 	}
@@ -366,6 +370,16 @@ func errAbandoned(ctx context.Context) error {
 // limit only at the end. A limit outside of 1 to MaxListed means MaxListed. It gives up as awaitDisk does, or when
 // ctx ends: it may have to skip millions of deleted and expired streams.
 func (g *Group) Streams(ctx context.Context, prefix string, first stream.Name, limit int) (forward.Listed, error) {
+	return g.collect(ctx, first, limit, func(m *stream.Machine, first stream.Name, step int) ([]stream.Info, stream.Name) {
+		return m.List(prefix, first, g.Now(), step)
+	})
+}
+
+// listStep examines at most step streams from first on, like stream.Machine.List.
+type listStep func(m *stream.Machine, first stream.Name, step int) (found []stream.Info, next stream.Name)
+
+// collect repeats list until it has limit streams or reaches the end. Commands go on between steps.
+func (g *Group) collect(ctx context.Context, first stream.Name, limit int, list listStep) (forward.Listed, error) {
 	var listed forward.Listed // not a named result: an abandoned read may still write it
 	if limit < 1 || limit > MaxListed {
 		limit = MaxListed
@@ -375,7 +389,7 @@ func (g *Group) Streams(ctx context.Context, prefix string, first stream.Name, l
 			g.View(func(m *stream.Machine) {
 				listed.Children = Children(m)
 				var found []stream.Info
-				found, first = m.List(prefix, first, g.Now(), step)
+				found, first = list(m, first, step)
 				listed.Streams, err = append(listed.Streams, found...), m.Err()
 			})
 			return err

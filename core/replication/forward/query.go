@@ -83,6 +83,18 @@ type List struct {
 	Names []stream.Name `json:"names,omitempty"`
 	// Keys selects some of the metadata entries that have the Prefix. Releases up to 0.7 ignore it, and return all.
 	Keys []string `json:"keys,omitempty"`
+
+	// Charged asks for the selected streams, with what they add to their bucket's usage
+	// (stream.Machine.ListCharged).
+	Charged stream.Selection `json:"charged,omitempty"`
+	// Sources asks for Listed.Forks: the forks of these streams whose own names have the Prefix.
+	Sources map[stream.Name]Source `json:"sources,omitempty"`
+}
+
+// Source is a stream whose forks a List asks for.
+type Source struct {
+	ID    uint64 `json:"id"`    // its incarnation
+	Limit int    `json:"limit"` // most forks to name
 }
 
 // Listed is an answer to List.
@@ -99,6 +111,11 @@ type Listed struct {
 	Stamp uint64 `json:"stamp,omitempty"`
 	// Next is the name at which a listing with List.After goes on. It may be set although there are few streams.
 	Next stream.Name `json:"next,omitempty"`
+
+	// Charged confirms List.Charged or List.Sources. Releases up to 0.7 ignore both.
+	Charged bool `json:"charged,omitempty"`
+	// Forks has the first names of the forks of each of List.Sources.
+	Forks map[stream.Name][]stream.Name `json:"forks,omitempty"`
 }
 
 // Head is the state of a stream that was asked for by name.

@@ -100,7 +100,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		who = g.publicReader(s, r, read.at)
 	} else {
 		if who, err = g.identify(s, r); err != nil {
-			return access.Grant{}, g.refusals.record("", op, name, err)
+			return access.Grant{}, g.refuse(r, "", op, name, err)
 		}
 		grant = who.grant()
 		read.credential, read.until = access.Credential(r), who.until
@@ -115,7 +115,7 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		acquired, err = g.budgets.acquire(who, name, false, g.options.Now)
 	}
 	if err != nil {
-		return access.Grant{}, g.refusals.record(who.subject, op, name, err)
+		return access.Grant{}, g.refuse(r, who.subject, op, name, err)
 	}
 	grant.Client = who.name
 	if len(acquired) > 0 {
@@ -136,6 +136,14 @@ func (g *Guard) Allow(r *http.Request, op access.Operation, name string) (access
 		grant.Watch = g.leases.watch(s, read)
 	}
 	return grant, nil
+}
+
+// refuse returns err, and records it unless the request goes on (see access.Probe).
+func (g *Guard) refuse(r *http.Request, subject string, op access.Operation, name string, err error) error {
+	if access.IsProbe(r) {
+		return err
+	}
+	return g.refusals.record(subject, op, name, err)
 }
 
 // TryAllow is the non-blocking form of Allow (see access.NonBlocking). It grants only POST appends by clients whose
