@@ -29,6 +29,8 @@ interface Queued {
 /** The size up to which waiting appends share a request. */
 const batchBytes = 1 << 20;
 
+const eventStream = "text/event-stream";
+
 /** By method, for the writes that are no appends. */
 const proofs: Partial<Record<string, Proof>> = { PUT: isCreated, DELETE: statusIs(204) };
 
@@ -73,10 +75,25 @@ export class Handle extends DurableStream {
     };
   }
 
-  override stream<T = unknown>(options?: Omit<StreamOptions, "url">): Promise<StreamResponse<T>> {
+  /**
+   * The official client parses its first response as SSE if the content type contains `text/event-stream`, whatever it has asked for.
+   * Only that search is case-sensitive, so stored events pass it under the same type in capitals.
+   */
+  override async stream<T = unknown>(options?: Omit<StreamOptions, "url">): Promise<StreamResponse<T>> {
     const { connection } = this.#client;
-    return officialRead(connection.fetch, options?.signal ?? this.#options.signal, (send) =>
+    let storedType: string | undefined;
+    const read: typeof fetch = async (to, init) => {
+      const response = await connection.fetch(to, init);
+      const type = response.headers.get("Content-Type");
+      if (!type?.includes(eventStream) || new URLSearchParams((to as string).split("?")[1]).get("live") === "sse") return response;
+      storedType = type;
+      const plain = new Response(response.status === 204 ? null : response.body, response);
+      plain.headers.set("Content-Type", type.replaceAll(eventStream, eventStream.toUpperCase()));
+      return plain;
+    };
+    const response = await officialRead(read, options?.signal ?? this.#options.signal, (send) =>
       new DurableStream({ backoffOptions: connection.backoff, ...this.#options, url: this.url, fetch: send }).stream<T>(options));
+    return storedType === undefined ? response : Object.assign(response, { contentType: storedType });
   }
 
   override async append(body: Uint8Array | string | Promise<Uint8Array | string>, options: AppendOptions = {}): Promise<void> {
