@@ -114,6 +114,10 @@ func (s *sender) step(ctx context.Context, batch []item) ([]item, error) {
 			return batch, nil
 		}
 		return batch[1:], s.skipLast(ctx, batch[0])
+	case receipt.Duplicate && s.resumable && !s.json: // a concurrent run may have ended inside the last line
+		if _, err := s.completeLine(ctx, batch[n-1]); err != nil && !errors.Is(err, errUnread) {
+			return nil, err
+		}
 	case receipt.Duplicate && !s.resumable && s.inDoubt:
 		return nil, errors.New("the connection broke, and it is unknown how much of the last batch was stored")
 	}
@@ -175,13 +179,45 @@ func (s *sender) skipTo(stored uint64) {
 }
 
 // skipLast skips the last item that the server has, after comparing it with the stream. That finds
-// most reuses of a producer for other input, and a last line that an earlier run got only in part.
+// most reuses of a producer for other input. It completes a line that an earlier run got only in part.
 func (s *sender) skipLast(ctx context.Context, last item) error {
-	s.seq, s.skipped = s.seq+1, s.skipped+1
-	return s.compare(last, "differs from the last stored line", func(data []byte) (bool, bool) {
-		return endsWith(ctx, s.stream, s.tail, data, s.json)
-	})
+	s.seq++
+	if s.json {
+		s.skipped++
+		return s.compare(last, differs, func(data []byte) (bool, bool) {
+			return endsWith(ctx, s.stream, s.tail, data)
+		})
+	}
+	appended, err := s.completeLine(ctx, last)
+	if appended {
+		s.appended++
+	} else {
+		s.skipped++
+	}
+	if errors.Is(err, errUnread) {
+		s.warn(notCompared)
+		return nil
+	}
+	return err
 }
+
+// completeLine appends what the stream lacks of the producer's last line, and reports whether there was any.
+func (s *sender) completeLine(ctx context.Context, last item) (appended bool, err error) {
+	tail, appended, err := lastLine{s.stream, s.contentType, last.data}.complete(ctx, s.tail)
+	switch {
+	case errors.Is(err, errOtherLine):
+		return false, s.otherInput(last, differs)
+	case err != nil:
+		return false, fmt.Errorf("continue line %d: %w", last.line, err)
+	}
+	s.tail = tail
+	return appended, nil
+}
+
+const (
+	differs     = "differs from the last stored line"
+	notCompared = "the skipped lines could not be compared with the stream"
+)
 
 // compare fails if matches shows that the stream does not have a skipped item, and warns if it cannot tell.
 func (s *sender) compare(last item, mismatch string, matches func(data []byte) (same, known bool)) error {
@@ -190,13 +226,17 @@ func (s *sender) compare(last item, mismatch string, matches func(data []byte) (
 		same, known = matches(last.data[1 : len(last.data)-1])
 	}
 	if known && !same {
-		return fmt.Errorf("line %d %s, so this is not the input that producer %q appended earlier. %s",
-			last.line, mismatch, s.producer, s.forNewInput())
+		return s.otherInput(last, mismatch)
 	}
 	if !known {
-		s.warn("the skipped lines could not be compared with the stream")
+		s.warn(notCompared)
 	}
 	return nil
+}
+
+func (s *sender) otherInput(last item, mismatch string) error {
+	return fmt.Errorf("line %d %s, so this is not the input that producer %q appended earlier. %s",
+		last.line, mismatch, s.producer, s.forNewInput())
 }
 
 func (s *sender) forNewInput() string {
@@ -221,11 +261,11 @@ func (s *sender) count(n uint64) string {
 	return fmt.Sprintf("%d %s", n, noun)
 }
 
-// endsWith reports whether the data before an offset is the given line or JSON message. It relies on the positions in Ursula's offsets, so known
+// endsWith reports whether the data before an offset is the given JSON message. It relies on the positions in Ursula's offsets, so known
 // is false for other servers. It is also false if the data cannot be read, for example because it has been trimmed.
-func endsWith(ctx context.Context, s *client.Stream, end client.Offset, data []byte, isJSON bool) (same, known bool) {
+func endsWith(ctx context.Context, s *client.Stream, end client.Offset, data []byte) (same, known bool) {
 	from, err := stream.ParseOffset(string(end))
-	if err == nil && isJSON {
+	if err == nil {
 		data, err = stored(bytes.Join([][]byte{{'['}, data, {']'}}, nil))
 	}
 	if err != nil || from.Position == 0 {
@@ -234,10 +274,10 @@ func endsWith(ctx context.Context, s *client.Stream, end client.Offset, data []b
 	size := min(from.Position, uint64(len(data)))
 	from.Position -= size
 	page, err := s.Page(ctx, client.Offset(from.String()), int64(size))
-	if refused, ok := errors.AsType[*client.Error](err); ok && isJSON && refused.Code == "invalid-offset" {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "invalid-offset" {
 		return false, true // no message starts there
 	}
-	if err == nil && isJSON {
+	if err == nil {
 		page.Data, err = stored(page.Data)
 	}
 	if page.Offsets {

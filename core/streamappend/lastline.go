@@ -1,0 +1,134 @@
+package streamappend
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+
+	"ursula/core/client"
+	"ursula/core/stream"
+)
+
+var (
+	errOtherLine = errors.New("the stream has another line")
+	errUnread    = errors.New("the stream cannot be compared")
+)
+
+// lastLine is the line of text that has a producer's highest sequence number. An earlier run may
+// have stored only its start, because its input ended there.
+//
+// The rest takes no sequence number, so that line n keeps number n for every release. Instead the
+// stream itself shows how much of the line it has, and the rest is a conditional append.
+type lastLine struct {
+	stream      *client.Stream
+	contentType string
+	data        []byte
+}
+
+// complete makes sure that the stream has the whole line, given the offset after the producer's
+// newest append. It returns the offset after the line, and whether it has appended a part of it.
+func (l lastLine) complete(ctx context.Context, end client.Offset) (client.Offset, bool, error) {
+	at, err := stream.ParseOffset(string(end))
+	if err != nil || at.Position == 0 { // the server is not Ursula
+		return end, false, errUnread
+	}
+	n, err := l.storedBefore(ctx, at)
+	if err != nil || n == len(l.data) {
+		return end, false, err
+	}
+	return l.appendRest(ctx, at, l.data[n:])
+}
+
+// storedBefore returns how many bytes of the line the stream has before end.
+func (l lastLine) storedBefore(ctx context.Context, end stream.Offset) (int, error) {
+	from := end
+	from.Position -= min(end.Position, uint64(len(l.data)))
+	before, err := l.read(ctx, from, end.Position)
+	trimmed := false
+	if refused, ok := errors.AsType[*client.Error](err); ok && errors.Is(err, client.ErrGone) {
+		first, invalid := stream.ParseOffset(string(refused.Next))
+		if invalid == nil && first.Position < end.Position {
+			from.Position, trimmed = first.Position, true
+			before, err = l.read(ctx, from, end.Position)
+		}
+	}
+	if err != nil {
+		return 0, errUnread
+	}
+	// Only a part that begins a line counts: "two" does not end with the start of "other".
+	feed := bytes.LastIndexByte(before, '\n')
+	start := before[feed+1:]
+	switch {
+	case bytes.Equal(before, l.data):
+		return len(l.data), nil
+	case len(start) > 0 && (feed >= 0 || from.Position == 0) && bytes.HasPrefix(l.data, start):
+		return len(start), nil
+	case trimmed && bytes.HasSuffix(l.data, before):
+		return 0, errUnread
+	}
+	return 0, errOtherLine
+}
+
+// appendRest appends what the stream lacks of rest, which belongs at the given offset. Other runs
+// may have appended some of it, or do so meanwhile.
+func (l lastLine) appendRest(ctx context.Context, at stream.Offset, rest []byte) (client.Offset, bool, error) {
+	var refusedTag string
+	for len(rest) > 0 {
+		info, err := l.stream.Head(ctx)
+		if err != nil {
+			return "", false, err
+		}
+		tail, err := stream.ParseOffset(string(info.Next))
+		if err != nil {
+			return "", false, err
+		}
+		if tail.Position > at.Position {
+			found, err := l.read(ctx, at, min(tail.Position, at.Position+uint64(len(rest))))
+			if err != nil {
+				return "", false, err
+			}
+			if !bytes.HasPrefix(rest, found) {
+				return "", false, errOtherLine
+			}
+			at.Position, rest = at.Position+uint64(len(found)), rest[len(found):]
+			continue
+		}
+		if tail != at {
+			return "", false, errOtherLine // the stream has been replaced
+		}
+		if info.ETag() == "" {
+			return "", false, errors.New("the server has no conditional appends")
+		}
+		outcome, err := l.stream.AppendIf(ctx, rest, client.Condition{
+			AppendOptions: client.AppendOptions{ContentType: l.contentType},
+			ETag:          info.ETag(),
+			Sequence:      &client.Sequence{Producer: stream.TemporaryPrefix + rand.Text()}, // for retries
+		})
+		if !errors.Is(err, client.ErrPrecondition) || info.ETag() == refusedTag {
+			return outcome.Next, err == nil, err
+		}
+		refusedTag = info.ETag()
+	}
+	return client.Offset(at.String()), false, nil
+}
+
+// read returns the bytes from an offset up to a position.
+func (l lastLine) read(ctx context.Context, from stream.Offset, to uint64) (data []byte, err error) {
+	for from.Position < to {
+		missing := to - from.Position
+		page, err := l.stream.Page(ctx, client.Offset(from.String()), int64(missing))
+		if err != nil {
+			return nil, err
+		}
+		next, err := stream.ParseOffset(string(page.Next))
+		size := uint64(len(page.Data))
+		if err != nil || size == 0 || next.Position != from.Position+size || page.Snapshot != "" {
+			return nil, fmt.Errorf("the read at %s did not return the bytes at that offset", from)
+		}
+		data = append(data, page.Data[:min(size, missing)]...) // a page ends between characters
+		from.Position += size
+	}
+	return data, nil
+}
