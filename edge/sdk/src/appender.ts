@@ -38,10 +38,10 @@ function settles(error: unknown): boolean {
 }
 
 /** Sends a write whose producers are all the caller's. The server remembers those, so the retries have no time limit. */
-export async function writeWithOwnProducers<T>(connection: Connection, attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
+export async function writeWithOwnProducers<T>(connection: Connection, url: string | URL, attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
   const write: Delivery = { possible: false }; // of any attempt
   try {
-    return await connection.retry(signal, () => {
+    return await connection.retry(url, signal, () => {
       const delivery = { possible: false };
       return attempt([], signal, delivery).finally(() => (write.possible ||= delivery.possible));
     });
@@ -58,17 +58,17 @@ export async function writeWithOwnProducers<T>(connection: Connection, attempt: 
 export class Appender {
   #idle: { url: string; producer: Producer; since: number }[] = [];
 
-  /** `urls` names the stream of each append that needs a producer. With none, the write must be harmless to repeat. */
-  async write<T>(connection: Connection, urls: readonly string[], attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
+  /** `urls` names the stream of each append that needs a producer. With none, the request to `to` must be harmless to repeat. */
+  async write<T>(connection: Connection, to: string | URL, urls: readonly string[], attempt: Attempt<T>, signal?: AbortSignal | null): Promise<T> {
     const { backoff } = connection;
-    const began = now();
+    const [began, outage] = [now(), connection.outage(to)];
     let producers = urls.map((url) => this.#take(url));
     let repeatable = true;
     let uncertain = false; // an earlier attempt may have been stored
+    let error: unknown;
     for (let failures = 0; ; ) {
       const [scope, delivery] = [new Scope(signal), { possible: false, unrepeatable: !repeatable }];
-      const timer = uncertain ? new Timer(began + rememberedForMs - now(), () => { scope.abort(timeoutError("the retry")); }) : undefined;
-      let error: unknown;
+      const timer = uncertain ? new Timer(began + rememberedForMs - now(), () => { scope.abort(timeoutError("the retry", error)); }) : undefined;
       try {
         const result = await attempt(producers, scope.signal, delivery);
         this.#release(urls, producers.map((p) => ({ ...p, seq: p.seq + 1 })));
@@ -88,15 +88,18 @@ export class Appender {
       } else if (hasCode(error, "too-many-producers") && producers.length > 0 && !uncertain) {
         // A server without temporary producers has no room for this one, so the write gets one attempt.
         [producers, repeatable] = [[], false];
-      } else if (!isTemporary(error) && !hasStatus(error, 408)) {
+      } else if (!isTemporary(error)) {
         if (uncertain && !(producers.length > 0 && settles(error))) throw new UnknownOutcomeError(error);
         if (!uncertain && hasStatus(error, 412, 413)) this.#release(urls, producers);
         throw error;
       } else {
-        backoff.onFailedAttempt?.();
+        outage.failed(error);
         const pause = pauseAfter(failures, backoff, error);
         const again = (repeatable || !uncertain) && failures++ < (backoff.maxRetries ?? Infinity) && now() + pause - began < retryForMs;
-        if (again) await sleep(pause, signal);
+        if (again) {
+          outage.retrying(error);
+          await sleep(pause, signal);
+        }
         signal?.throwIfAborted();
         if (!again || (uncertain && now() - began >= lateRetryMs)) throw uncertain ? new UnknownOutcomeError(error) : error; // the device may have slept
       }

@@ -205,12 +205,13 @@ export class Bucket {
       }),
     });
     const proof = bodyIs((body) => Array.isArray(body) && body.length === operations.length && body.every(isResult));
+    const to = `${base}$transaction`;
     const attempt: Attempt<Result[]> = async (lent, stop, delivery) =>
-      (await this.#connection.once(`${base}$transaction`, { ...request([...lent]), signal: stop, proof }, delivery)).json() as Promise<Result[]>;
+      (await this.#connection.once(to, { ...request([...lent]), signal: stop, proof }, delivery)).json() as Promise<Result[]>;
     const urls = operations.flatMap((o) => (o.producer ? [] : [base + encodeURIComponent(o.stream)]));
     const results = await (urls.length > 0
-      ? this.#client.appender.write(this.#connection, urls, attempt, signal)
-      : writeWithOwnProducers(this.#connection, attempt, signal));
+      ? this.#client.appender.write(this.#connection, to, urls, attempt, signal)
+      : writeWithOwnProducers(this.#connection, to, attempt, signal));
     return results.map((r, i) => ({ offset: r.stream_next_offset, etag: r.etag, duplicate: r.status === 204 && operations[i]?.producer !== undefined }));
   }
 

@@ -23,7 +23,7 @@ export class Client {
       if (producer) setProducer(headers, producer);
       return connection.once(url, { ...init, headers, signal, proof: isAppended }, delivery);
     };
-    if (new Headers(init.headers).has("Producer-Id")) return writeWithOwnProducers(connection, attempt, init.signal);
-    return this.appender.write(connection, hasData ? [String(url)] : [], attempt, init.signal);
+    if (new Headers(init.headers).has("Producer-Id")) return writeWithOwnProducers(connection, url, attempt, init.signal);
+    return this.appender.write(connection, url, hasData ? [String(url)] : [], attempt, init.signal);
   }
 }

@@ -3,6 +3,7 @@ import { createParser, type EventSourceMessage } from "eventsource-parser";
 import { now } from "./clock.js";
 import { Credential } from "./credential.js";
 import { asError, CredentialError, isTemporary, RedirectError, UrsulaError } from "./errors.js";
+import { type FailureHook, Outage, Reports } from "./outage.js";
 import { isEvents, isRead, type Proof } from "./proofs.js";
 import { pollMs, takeSlot } from "./slots.js";
 import { slowestUpload, Uploads } from "./uploads.js";
@@ -17,7 +18,10 @@ export interface ConnectionOptions {
    */
   renew?: () => string | Promise<string>;
   /** How temporary failures are retried. By default after 100 ms to 5 s: appends for a minute, everything else forever. */
-  backoff?: Partial<BackoffOptions>;
+  backoff?: Partial<Omit<BackoffOptions, "onFailedAttempt">> & {
+    /** Gets the cause of each failed attempt. Without it, a call that retries warns once on the console. */
+    onFailedAttempt?: FailureHook;
+  };
   /** How long a server or `renew` may be silent before the attempt fails. The default is 45 s, three heartbeats. */
   timeoutMs?: number;
   fetch?: typeof fetch;
@@ -125,8 +129,8 @@ export class Connection {
   readonly credential: Credential;
   readonly #options: ConnectionOptions;
 
-  constructor(options: ConnectionOptions, credential?: Credential, private readonly uploads = new Uploads()) {
-    this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff };
+  constructor(options: ConnectionOptions, credential?: Credential, private readonly uploads = new Uploads(), private readonly reports = new Reports()) {
+    this.backoff = { initialDelay: 100, maxDelay: 5000, multiplier: 2, ...options.backoff } as BackoffOptions; // whose hook has no parameter
     this.#options = options;
     this.timeoutMs = options.timeoutMs ?? 45_000;
     this.credential = credential ?? new Credential(options.token ?? "", options.renew, this.timeoutMs);
@@ -134,12 +138,17 @@ export class Connection {
 
   /** Returns a connection with the same credential and another backoff. */
   with(backoff: Partial<Backoff>): Connection {
-    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential, this.uploads);
+    return new Connection({ ...this.#options, backoff: { ...this.backoff, ...backoff } }, this.credential, this.uploads, this.reports);
   }
 
   /** Returns a connection with another token, which is not renewed. */
   as(token: string, timeoutMs: number): Connection {
-    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs }, undefined, this.uploads);
+    return new Connection({ ...this.#options, token, renew: undefined, timeoutMs }, undefined, this.uploads, this.reports);
+  }
+
+  /** Returns the reporter of a new retry loop. */
+  outage(url: string | URL): Outage {
+    return new Outage(url, this.backoff.onFailedAttempt?.bind(this.backoff), this.reports);
   }
 
   /** `fetch` with the credential. After a 401 it renews that, and repeats the request if it can. */
@@ -179,18 +188,20 @@ export class Connection {
 
   /** Is `once` with retries. */
   request(url: string | URL, init: Call): Promise<Response> {
-    return this.retry(init.signal, () => this.once(url, init));
+    return this.retry(url, init.signal, () => this.once(url, init));
   }
 
-  /** Repeats an attempt after temporary failures. */
-  async retry<T>(signal: AbortSignal | null | undefined, attempt: () => Promise<T>): Promise<T> {
+  /** Repeats an attempt after temporary failures, but only `mistakes` times after those that may be the application's mistake. */
+  async retry<T>(url: string | URL, signal: AbortSignal | null | undefined, attempt: () => Promise<T>, mistakes = mistakeRetries): Promise<T> {
+    const outage = this.outage(url);
     for (let failures = 0; ; failures++) {
       try {
         return await attempt();
       } catch (error) {
         signal?.throwIfAborted();
-        this.backoff.onFailedAttempt?.();
-        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, mayBeMistake(error) ? mistakeRetries : Infinity)) throw error;
+        outage.failed(error);
+        if (!isTemporary(error) || failures >= Math.min(this.backoff.maxRetries ?? Infinity, mayBeMistake(error) ? mistakes : Infinity)) throw error;
+        outage.retrying(error);
         await sleep(pauseAfter(failures, this.backoff, error), signal);
       }
     }
@@ -224,22 +235,29 @@ export class Connection {
 
   /** Yields the events of one `response` after the other. It ends when the signal aborts. */
   async *events(next: () => [URL, RequestInit], { signal }: Cancel): AsyncGenerator<EventSourceMessage> {
+    let outage: Outage | undefined;
     for (let failures = 0, opened = false; !signal?.aborted; failures++) {
       const [url, init] = next();
+      outage ??= this.outage(url);
       let failure: unknown = new Error(`${url.pathname} ends its responses without an event`);
       try {
         for await (const event of this.#withSlot(url, init, signal)) {
-          if (event.event === "open") opened = true;
-          else failures = -1;
+          if (event.event === "open") {
+            opened = true;
+          } else {
+            [failures, failure] = [-1, undefined];
+            outage.worked();
+          }
           yield event;
         }
       } catch (error) {
         if (signal?.aborted) return;
-        this.backoff.onFailedAttempt?.();
+        outage.failed(error);
         if (!isTemporary(error) || (mayBeMistake(error) && !opened && failures >= mistakeRetries)) throw error;
         failure = error;
       }
       if (failures >= (this.backoff.maxRetries ?? Infinity)) throw failure;
+      if (failure !== undefined && !signal?.aborted) outage.retrying(failure);
       await sleep(pauseAfter(failures + 1, this.backoff, failure), signal);
     }
   }

@@ -46,7 +46,7 @@ export class UnknownOutcomeError extends Error {
 
   /** `cause` is the last failure. */
   constructor(cause: unknown) {
-    super(`the write may or may not have been stored: ${asError(cause).message}`, { cause });
+    super(`the write may or may not have been stored: ${describe(cause)}`, { cause });
     const kind = [UrsulaError, FetchError, TypeError].find((known) => cause instanceof known);
     if (kind) Object.setPrototypeOf(Object.assign(this, cause, { name: this.name }), kind.prototype);
   }
@@ -73,6 +73,22 @@ const isProblem = (headers: Headers): boolean => headers.get("Content-Type") ===
 
 export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)));
 
+/** Removes what may be a credential from a text: the user and query of URLs, and tokens. */
+export const withoutSecrets = (text: string): string =>
+  text.replace(/(\w:\/\/)[^\s/]*@/g, "$1").replace(/(\/[^\s?]*)\?\S+/g, "$1").replace(/(token=|Bearer )\S+/g, "$1...");
+
+/** Returns one line with an error and its causes, without secrets. Node's `fetch` says only "fetch failed" by itself. */
+export function describe(error: unknown): string {
+  const parts: string[] = [];
+  for (let next = error, depth = 0; next != null && depth < 5; depth++) {
+    const { message, code, name, cause }: Error & { code?: unknown } = asError(next);
+    const part = message.slice(0, 1000).replace(/\s+/g, " ").trim() || (typeof code === "string" ? code : name);
+    if (!parts.at(-1)?.includes(part)) parts.push(part);
+    next = cause;
+  }
+  return parts.map(withoutSecrets).join(": ");
+}
+
 export const hasStatus = (error: unknown, ...statuses: number[]): error is UrsulaError => isAnswer(error) && statuses.includes(error.status);
 
 export const hasCode = (error: unknown, ...codes: string[]): boolean => isAnswer(error) && codes.includes(error.code);
@@ -83,8 +99,12 @@ const isFromServer = (error: UrsulaError): boolean => error.code !== "" || isPro
 /** Reports whether a refusal is a proxy's error page, which says nothing about the stream. */
 export const isErrorPage = (error: UrsulaError): boolean => ![401, 403, 413].includes(error.status) && !isFromServer(error);
 
-/** Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself. */
+/**
+ * Reports whether the same request may succeed a moment later. A full bucket has the status 429, but does not empty by itself.
+ * All clients agree on this, by the cases in integration/client/testdata/refusals.json.
+ */
 export function isTemporary(error: unknown): boolean {
   if (!isAnswer(error)) return true;
-  return error.status === 429 ? error.code !== "bucket-full" : error.status < 400 || error.status >= 500;
+  const { status, code } = error;
+  return status === 429 ? code !== "bucket-full" : status < 400 || status === 408 || (status >= 500 && status !== 501);
 }

@@ -5,6 +5,7 @@ import { officialRead } from "./cancel.js";
 import type { Client } from "./client.js";
 import { asError, UnknownOutcomeError, UrsulaError } from "./errors.js";
 import { isJson } from "./media.js";
+import { noBackoff, withRetries } from "./official.js";
 import { isCreated, type Proof, statusIs } from "./proofs.js";
 import { abortable } from "./wait.js";
 
@@ -57,7 +58,8 @@ export class Handle extends DurableStream {
 
   constructor(url: string, client: Client, options: HandleOptions) {
     const { connection } = client;
-    super({ backoffOptions: connection.backoff, ...options, url, fetch: (to, init) => connection.fetch(to, { ...init, proof: proofs[init?.method ?? "GET"] }) });
+    const send = withRetries(connection, options.backoffOptions, (to, init) => connection.fetch(to, { ...init, proof: proofs[init?.method ?? "GET"] }));
+    super({ ...options, url, fetch: send, backoffOptions: noBackoff });
     this.#client = client;
     this.#options = options;
     const writes = connection.with(options.backoffOptions ?? {});
@@ -92,7 +94,7 @@ export class Handle extends DurableStream {
       return plain;
     };
     const response = await officialRead(read, options?.signal ?? this.#options.signal, (send) =>
-      new DurableStream({ backoffOptions: connection.backoff, ...this.#options, url: this.url, fetch: send }).stream<T>(options));
+      new DurableStream({ ...this.#options, url: this.url, fetch: withRetries(connection, this.#options.backoffOptions, send), backoffOptions: noBackoff }).stream<T>(options));
     return storedType === undefined ? response : Object.assign(response, { contentType: storedType });
   }
 
@@ -170,8 +172,7 @@ export class Handle extends DurableStream {
       if (producer) setProducer(headers, producer);
       return this.#post(to, { ...init, headers });
     };
-    const backoffOptions = { initialDelay: 0, maxDelay: 0, multiplier: 1, maxRetries: 0 };
-    return new DurableStream({ ...this.#options, url: this.url, fetch: send, backoffOptions, batching: false, warnOnHttp: false });
+    return new DurableStream({ ...this.#options, url: this.url, fetch: send, backoffOptions: noBackoff, batching: false, warnOnHttp: false });
   }
 
   async #drain(): Promise<void> {

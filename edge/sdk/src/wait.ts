@@ -1,4 +1,5 @@
 import { fireOverdue, Timer, watchdog } from "./clock.js";
+import { describe } from "./errors.js";
 
 /** Returns after `ms`, or when the signal aborts. */
 export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
@@ -24,7 +25,9 @@ export function abortable<T>(work: Promise<T>, signal?: AbortSignal | null): Pro
   });
 }
 
-export const timeoutError = (what: string): Error => new DOMException(`${what} timed out`, "TimeoutError");
+/** `failure` is the last one of the retries that have run out of time. */
+export const timeoutError = (what: string, failure?: unknown): Error =>
+  new DOMException(`${what} timed out${failure === undefined ? "" : ` after a failure: ${describe(failure)}`}`, "TimeoutError");
 
 /** Settles as `work` does, or rejects after `ms`. The work itself goes on. */
 export function within<T>(ms: number, what: string, work: Promise<T>): Promise<T> {

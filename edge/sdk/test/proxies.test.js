@@ -131,8 +131,13 @@ test("a handle does not divide and repeat a batch whose outcome is unknown", asy
   assert.deepEqual(await stored(real), [1, 2, 3]);
 });
 
-test("with the caller's producer, a timeout and endless pages leave the outcome unknown, and the call can be repeated", async (t) => {
-  for (const answers of [[{ status: 408, forward: true }], [lost, ...Array(5).fill(pages[0])]]) {
+test("with the caller's producer, an append is repeated after a proxy's timeout, and stored once", async (t) => {
+  const { stream } = await behind(t, [{ status: 408, forward: true }]);
+  assert.deepEqual([(await stream.append("1", own)).duplicate, await stored(stream)], [true, [1]]);
+});
+
+test("with the caller's producer, a proxy's refusal and endless pages leave the outcome unknown, and the call can be repeated", async (t) => {
+  for (const answers of [[{ status: 400, forward: true }], [lost, ...Array(5).fill(pages[0])]]) {
     const { stream } = await behind(t, answers);
     await assert.rejects(stream.append("1", own), UnknownOutcomeError);
     assert.deepEqual([(await stream.append("1", own)).duplicate, await stored(stream)], [true, [1]]);

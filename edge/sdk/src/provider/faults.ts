@@ -1,11 +1,12 @@
 import type { Credential } from "../credential.js";
-import { asError, hasStatus, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
+import { asError, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
+import type { Outage } from "../outage.js";
 import { Condition } from "../wait.js";
 
 type Kind = "read" | "write" | "content" | "history" | "waiting" | "storage" | "connection";
 
 /** Reports whether the server has refused a request, and did not just fail to serve it. */
-export const isRefusal = (error: unknown): error is UrsulaError => !isTemporary(error) && !hasStatus(error, 408);
+export const isRefusal = (error: unknown): error is UrsulaError => !isTemporary(error);
 
 /** The current errors of a provider. Its parts also wait on `changed` for any change of its state. */
 export class Faults {
@@ -19,6 +20,7 @@ export class Faults {
   constructor(
     private readonly onError: (error: unknown) => void,
     private readonly credential: Credential,
+    private readonly outage: Outage,
   ) {}
 
   /** The server's current refusal of reads. That of `renew` does not count, because it may be an outage of the backend. */
@@ -34,8 +36,12 @@ export class Faults {
     }
   };
 
-  /** Sets or clears an error. One that repeats is reported once, and a lost connection not at all. */
+  /** Sets or clears an error. One that repeats is reported once, and a lost connection only to the `outage`. */
   set(kind: Kind, error: unknown): void {
+    if (kind === "connection") {
+      if (error === undefined) this.outage.worked();
+      else this.outage.retrying(error);
+    }
     const [before, after] = [this.current[kind], error === undefined ? undefined : asError(error)];
     if (before?.message === after?.message) return;
     this.current[kind] = after;

@@ -3,6 +3,7 @@ import { pauseAfter } from "../connection.js";
 import { asError, hasCode, hasStatus } from "../errors.js";
 import type { Channel } from "../follower.js";
 import { fromFrames, toFrames } from "../frames.js";
+import type { Outage } from "../outage.js";
 import { statusIs } from "../proofs.js";
 import { inPresenceSlot } from "../slots.js";
 import type { Stream } from "../stream.js";
@@ -68,6 +69,7 @@ export class Presence implements Channel {
   error: Error | undefined;
   readonly #stop = new Scope();
   readonly #wake = new Condition();
+  readonly #outage: Outage;
   readonly #unobserve: () => void;
   #listening = false;
   #away = false;
@@ -90,6 +92,7 @@ export class Presence implements Channel {
     private readonly faults: Faults,
     private readonly uploading: () => boolean,
   ) {
+    this.#outage = stream.client.connection.outage(stream.url);
     this.#unobserve = roster.observe(() => {
       this.#due = true;
       this.#wake.notify();
@@ -233,6 +236,8 @@ export class Presence implements Channel {
 
   #fail(reason: unknown): void {
     const error = reason === undefined ? undefined : asError(reason);
+    if (!error) this.#outage.worked();
+    else if (!isRefusal(error)) this.#outage.retrying(error);
     if (error?.message === this.error?.message) return;
     this.error = error;
     if (isRefusal(error)) this.#report(error);

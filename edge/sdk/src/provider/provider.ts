@@ -43,7 +43,7 @@ export class Provider {
     const report = (error: unknown): void => {
       if (this.#session.phase !== "stopped") (options.onError ?? console.error)(error);
     };
-    const faults = (this.#faults = new Faults(report, stream.client.connection.credential));
+    const faults = (this.#faults = new Faults(report, stream.client.connection.credential, stream.client.connection.outage(stream.url)));
     const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
     const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (ranges) => this.#copy?.dependencies.received(ranges)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });

@@ -1,5 +1,6 @@
 import { now, Timer } from "../clock.js";
 import { hasStatus } from "../errors.js";
+import type { Outage } from "../outage.js";
 import { binary } from "../media.js";
 import { type Head, isStart, type Stream } from "../stream.js";
 import { extensionUrl } from "../urls.js";
@@ -64,6 +65,8 @@ export class Snapshots {
   #responsible = false;
   #phase: "idle" | "publishing" | "failed" = "idle";
   #refusals = 0;
+  /** Lasts until an attempt ends without a failure. */
+  #outage: Outage | undefined;
   #notBefore = 0;
 
   /** `stream` does not retry. */
@@ -150,10 +153,14 @@ export class Snapshots {
       if (signal.aborted) return;
       this.#phase = "failed";
       this.faults.changed.notify();
-      if (!isRefusal(error)) return sleep(this.stream.backoff.maxDelay, signal);
+      if (!isRefusal(error)) {
+        (this.#outage ??= this.stream.client.connection.outage(this.stream.url)).retrying(error);
+        return sleep(this.stream.backoff.maxDelay, signal);
+      }
       this.#notBefore = now() + Math.min(refusedPauseMs * 2 ** this.#refusals++, 3_600_000);
       if (!hasStatus(error, 404, 410)) this.faults.report(error); // else the session reports it
     }).finally(() => {
+      if (this.#phase !== "failed") this.#outage = undefined;
       this.#phase = "idle";
       this.consider("own");
       this.faults.changed.notify();

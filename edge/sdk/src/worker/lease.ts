@@ -86,6 +86,8 @@ export class Lease {
   readonly #notes = new Map<string, Note>();
   readonly #running = new Map<string, Note>();
   readonly #staged = new Condition();
+  /** The last failure since the lease was renewed. */
+  #failure: unknown;
   readonly #answered = new Condition();
   readonly #keeping: Promise<void>;
   readonly #requests = { sent: 0, answered: 0 };
@@ -106,7 +108,7 @@ export class Lease {
 
   /** Reports whether work may go on. It reads the clock, because timers are late after a blocked or suspended process. */
   held(): boolean {
-    if (now() >= this.#at.renewed + this.claim.lease_ttl_ms) this.#lose(timeoutError("the lease"));
+    if (now() >= this.#at.renewed + this.claim.lease_ttl_ms) this.#lose(timeoutError("the lease", this.#failure));
     return !this.lost.aborted;
   }
 
@@ -188,7 +190,7 @@ export class Lease {
 
   async #send(acks: Ack[], notes: Note[], { done = false, list = false }): Promise<Reply> {
     try {
-      return await this.connection.retry(this.lost, () => this.#post({
+      return await this.connection.retry(this.ackUrl, this.lost, () => this.#post({
         done, list: list || undefined, keep_skipped: done || undefined,
         acks: acks.map(({ stream, offset, closed }) => ({ stream, offset, closed })),
         attempts: notes.length > 0 ? notes.map(({ stream, offset, attempts }) => ({ stream, offset, ...toJson(attempts) })) : undefined,
@@ -217,6 +219,7 @@ export class Lease {
 
   /** A request fails while the server cannot read one of its streams. A bare renewal reads none, so running handlers need not be aborted. */
   readonly #outlast = async (error: unknown): Promise<never> => {
+    this.#failure = error;
     const renewed = isTemporary(error) && this.holder.isCalling() && (await this.#post({ done: false, acks: [] }).then(() => true, () => false));
     if (renewed && this.aged()) this.holder.onError(error);
     throw error;
@@ -225,8 +228,9 @@ export class Lease {
   /** The server starts the lease after the request was sent, so it ends here first. */
   #renewed(sentAt: number): void {
     this.#at.renewed = sentAt;
+    this.#failure = undefined;
     this.#expiry?.cancel();
-    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => { this.#lose(timeoutError("the lease")); });
+    this.#expiry = new Timer(sentAt + this.claim.lease_ttl_ms - now(), () => { this.#lose(timeoutError("the lease", this.#failure)); });
   }
 
   #lose(reason: unknown): void {

@@ -3,6 +3,7 @@ import { now } from "../clock.js";
 import { type Connection, pauseAfter } from "../connection.js";
 import { hasCode, hasStatus, isAnswer, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
 import { json } from "../media.js";
+import type { Outage } from "../outage.js";
 import { bodyHas } from "../proofs.js";
 import { Stream } from "../stream.js";
 import { escapeName } from "../urls.js";
@@ -55,7 +56,9 @@ export class Worker<T> {
     checkOptions(options);
     if (typeof handler !== "function") throw new TypeError("the handler is a function");
     if (!/^(?!\.\.?$)[^/]+$/.test(id)) throw new TypeError(`no subscription can have the id ${JSON.stringify(id)}`);
-    this.#connection = client.connection;
+    // `onError` gets what the worker's retries do not cure, so it takes the place of their warnings.
+    const { onFailedAttempt = options.onError && (() => undefined) } = client.connection.backoff;
+    this.#connection = client.connection.with({ onFailedAttempt });
     this.#url = `${root}/__ds/subscriptions/${encodeURIComponent(id)}`;
     this.#wakeStream = new Stream(`${root}/${escapeName(wakeStream)}`, client).withoutRetries();
     this.#options = { ...options, wakeStream, concurrency, leaseMs, worker };
@@ -103,14 +106,16 @@ export class Worker<T> {
   }
 
   /** Repeats an attempt until it succeeds or is refused for good. Unlike `Connection.retry` it reports failures, and outlasts a proxy's error pages. */
-  async #persist<R>(attempt: () => Promise<R>): Promise<R> {
+  async #persist<R>(attempt: (outage: Outage) => Promise<R>): Promise<R> {
     const [{ backoff }, { signal }] = [this.#connection, this.#scope];
+    const outage = this.#connection.outage(this.#url);
     for (let failures = 0; ; failures++) {
       try {
-        return await attempt();
+        return await attempt(outage);
       } catch (error) {
         if (signal.aborted || isPermanent(error) || failures >= (backoff.maxRetries ?? Infinity)) throw error;
-        this.#report(error);
+        outage.retrying(error);
+        if (this.#options.onError) this.#report(error);
         await sleep(pauseAfter(failures, backoff, error), signal);
       }
     }
@@ -130,7 +135,7 @@ export class Worker<T> {
     const { signal } = this.#scope;
     const wake = (): void => { this.#wakeCount++; this.#wakes.notify(); };
     while (!signal.aborted) {
-      await this.#persist(() => followWakes(this.#connection, this.#wakeStream.url, this.id, wake, signal));
+      await this.#persist((outage) => followWakes(this.#connection, this.#wakeStream.url, this.id, () => { outage.worked(); wake(); }, signal));
       await sleep(this.#connection.backoff.initialDelay, signal);
       await this.#persist(() => ensureWakeStream(this.#wakeStream, signal));
     }
