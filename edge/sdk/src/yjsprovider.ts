@@ -9,9 +9,14 @@ import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
 import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
 
-export interface YjsOptions extends ProviderOptions {
+export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOptions {
   /** An `Awareness` of `y-protocols`, to share with the document's other clients. It stays yours to destroy. */
-  awareness?: Awareness;
+  awareness?: A;
+}
+
+export interface YjsProvider<A extends Awareness = Awareness> extends Provider {
+  /** The option `awareness`, where editor bindings such as Tiptap's carets look for it. */
+  awareness: A | undefined;
 }
 
 /** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
@@ -23,7 +28,7 @@ const anotherCopy =
   'the document is no Doc of the Yjs that the SDK has loaded. If you require "yjs", require "@ursula/sdk/yjs" too, or import both. ' +
   'Otherwise two copies are installed or bundled: "npm ls yjs" lists them, and "npm dedupe" or an alias in the bundler leaves one';
 
-export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: YjsOptions = {}): Provider {
+export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: YjsOptions<A> = {}): YjsProvider<A> {
   // Yjs tells its structures apart by their classes. With another copy's, text reads as empty and is exported as deleted.
   if (!(doc instanceof Y.Doc)) throw new TypeError(anotherCopy);
   const origin = Symbol("ursula");
@@ -79,5 +84,7 @@ export function connect(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: Yj
       };
     },
   };
-  return new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, options.awareness && new YjsRoster(options.awareness, origin));
+  const { awareness } = options;
+  const provider = new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, awareness && new YjsRoster(awareness, origin));
+  return Object.assign(provider, { awareness });
 }

@@ -23,6 +23,8 @@ const destroyed = (): Error => new DOMException("the provider was destroyed", "A
 
 /** Keeps a CRDT document in a stream of updates. edge/sdk/DESIGN.md has the invariants. */
 export class Provider {
+  /** Keeps Vue from wrapping the provider in a proxy, which has no private fields. */
+  readonly [Symbol.toStringTag]: string = "Provider";
   readonly #options: ProviderOptions;
   readonly #faults: Faults;
   readonly #ledger: Ledger;
