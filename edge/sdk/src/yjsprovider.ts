@@ -5,6 +5,7 @@ import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
+import { isMarked, markRanges, markUpdate } from "./yjshistory.js";
 import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
 import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
@@ -12,6 +13,11 @@ import { type Awareness, YjsRoster } from "./yjsroster.js";
 export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOptions {
   /** An `Awareness` of `y-protocols`, to share with the document's other clients. It stays yours to destroy. */
   awareness?: A;
+  /**
+   * Marks the document, for good, as one that keeps deleted content, which versions made with `Y.snapshot` need. Every provider that
+   * sees the mark sets its document's `gc` to false. `false` removes no mark: it only silences the warning about `gc: false` without one.
+   */
+  keepHistory?: boolean;
 }
 
 export interface YjsProvider<A extends Awareness = Awareness> extends Provider {
@@ -28,9 +34,15 @@ const anotherCopy =
   'the document is no Doc of the Yjs that the SDK has loaded. If you require "yjs", require "@ursula/sdk/yjs" too, or import both. ' +
   'Otherwise two copies are installed or bundled: "npm ls yjs" lists them, and "npm dedupe" or an alias in the bundler leaves one';
 
+const unmarked =
+  "the document has gc: false, but does not keep its history, so a snapshot by another client can erase its versions. " +
+  "Pass keepHistory: true, or false if it needs no versions";
+
 export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream | string, options: YjsOptions<A> = {}): YjsProvider<A> {
   // Yjs tells its structures apart by their classes. With another copy's, text reads as empty and is exported as deleted.
   if (!(doc instanceof Y.Doc)) throw new TypeError(anotherCopy);
+  const { awareness, keepHistory } = options;
+  if (keepHistory || isMarked(doc)) doc.gc = false;
   const origin = Symbol("ursula");
   const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
   const held = (): number => (doc.store.pendingStructs?.update.length ?? 0) + (doc.store.pendingDs?.length ?? 0);
@@ -40,7 +52,10 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     formats: [jsonFormat, framedFormat],
     apply(updates) {
       const before = held();
-      Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
+      Y.transact(doc, () => {
+        for (const update of updates) Y.applyUpdate(doc, update, origin);
+        if (isMarked(doc)) doc.gc = false; // the mark may come from another tab, and not through a replica
+      }, origin, false);
       if (onRelease && held() < before) queueMicrotask(onRelease); // imports of the application may have waited for these
     },
     version: () => versionOf(Y, doc),
@@ -48,6 +63,8 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     export: (ranges) => exportRanges(Y, doc, ranges),
     inspect: (update) => ({ ranges: rangesOf(Y, Y.decodeUpdate(update)) }),
     flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
+    prelude: keepHistory ? { update: markUpdate(), ranges: markRanges() } : undefined,
+    warning: () => (keepHistory === undefined && !doc.gc && !isMarked(doc) ? new Error(unmarked) : undefined),
     replica: () => replicaOf(Y, doc),
     observe(edited, changed) {
       onRelease = changed;
@@ -84,7 +101,6 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
       };
     },
   };
-  const { awareness } = options;
   const provider = new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, awareness && new YjsRoster(awareness, origin));
   return Object.assign(provider, { awareness });
 }

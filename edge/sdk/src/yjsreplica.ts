@@ -1,6 +1,7 @@
 // The mirror's document for Yjs. Most clients only read, and of the mirror they need no more than the operations that it has.
 import type * as Y from "yjs";
 import type { Replica } from "./provider/crdt.js";
+import { includesMark } from "./yjshistory.js";
 import { exportReceived, rangesOf, type Update, versionOf, type Yjs } from "./yjsranges.js";
 
 /** The most memory that deferred updates take, besides the first. */
@@ -9,11 +10,18 @@ const deferredBytes = 2 << 20;
 /** About the memory of an empty `Uint8Array`. */
 const arrayBytes = 200;
 
-/** Returns a replica that applies sound updates only when its content is needed, and then in one transaction. */
-export function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
-  const doc = new Y.Doc({ gc, gcFilter });
-  // After a remote transaction, Yjs deletes the format marks that it finds redundant. The mirror must make no edits of its own.
-  doc.on("beforeObserverCalls", (transaction: Y.Transaction) => { transaction.local = true; });
+/**
+ * Returns a replica that applies sound updates only when its content is needed, and then in one transaction.
+ * The mark of history ends the garbage collection in it and in `original`, and so in all later replicas.
+ */
+export function replicaOf(Y: Yjs, original: Y.Doc): Replica {
+  const doc = new Y.Doc({ gc: original.gc, gcFilter: original.gcFilter });
+  let [marked, collected] = [false, false];
+  doc.on("beforeObserverCalls", (transaction: Y.Transaction) => {
+    // After a remote transaction, Yjs deletes the format marks that it finds redundant. The mirror must make no edits of its own.
+    transaction.local = true;
+    collected ||= doc.gc && transaction.deleteSet.clients.size > 0;
+  });
   const deferred: Uint8Array[] = [];
   const ends = new Map<number, number>();
   let size = 0;
@@ -29,12 +37,15 @@ export function replicaOf(Y: Yjs, { gc, gcFilter }: Y.Doc): Replica {
   return {
     apply(update, deferrable) {
       const decoded = Y.decodeUpdate(update); // Yjs would apply the beginning of a damaged update
+      const ranges = rangesOf(Y, decoded);
+      if (includesMark(ranges)) [marked, doc.gc, original.gc] = [true, false, false];
       wary ||= !isSound(Y, decoded, ends);
       if (wary || !deferrable) Y.applyUpdate(current(), update);
       // A copy, because bytes in the application's values can be views of the update, and it may transfer their buffer.
       else if (deferred.push(new Uint8Array(update)) > 1 && (size += update.length + arrayBytes) > deferredBytes) current();
-      return rangesOf(Y, decoded);
+      return ranges;
     },
+    history: () => (marked ? (collected ? "partial" : "whole") : undefined),
     version: () => versionOf(Y, current()),
     export: (ranges) => [exportReceived(Y, current(), ranges)],
     mayBeEdited() {

@@ -37,6 +37,10 @@ export interface Local {
   };
   /** Returns an error if the document has content that is outside its version, and does not sync. */
   flaw?(): Error | undefined;
+  /** An update that the stream must have before this client's edits. */
+  readonly prelude?: Contents & { update: Uint8Array };
+  /** Returns what the application should know about its document, once that is loaded. */
+  warning?(): Error | undefined;
   /** Returns an empty document of the same kind. */
   replica(): Replica;
 }
@@ -53,6 +57,8 @@ export interface Replica {
   export(ranges: Ranges): Uint8Array[];
   /** Reports whether the mirror of a release before 0.7 may have made edits of its own in such content. */
   mayBeEdited?(): boolean;
+  /** If the document asks to keep deleted content, reports whether this replica has kept all that it was given. */
+  history?(): "whole" | "partial" | undefined;
   /** Returns the state as an update. */
   encode(): Uint8Array;
   /** Returns the updates that `encode` leaves out, because they wait for others. */

@@ -104,6 +104,12 @@ export class Ledger {
     return version;
   }
 
+  /** Puts the document's prelude at the front of the outbox, unless it is accounted for. */
+  addPrelude(): void {
+    const { prelude } = this.local;
+    if (prelude && !this.#unaccounted(prelude.ranges).empty) this.outbox.addFirst(prelude.update, prelude, this.identity);
+  }
+
   isUpdate(bytes: Uint8Array): boolean {
     try {
       this.local.inspect(bytes);
@@ -146,11 +152,12 @@ export class Ledger {
   }
 
   /** Replaces the mirror with a stored one. Throws if the state is damaged. */
-  restore(updates: readonly Uint8Array[], { offset, createdAt, snapshot, base, trail, unverified }: Checkpoint): void {
+  restore(updates: readonly Uint8Array[], { offset, createdAt, snapshot, base, trail, unverified, history }: Checkpoint): void {
     const mirror = new Mirror(this.local.replica(), offset, createdAt);
     for (const update of updates) mirror.apply(update);
     [mirror.snapshot, mirror.base, mirror.trail, mirror.unverified] = [snapshot, base, trail ?? [], unverified];
     mirror.stale = !trail && mirror.replica.mayBeEdited?.() === true;
+    mirror.collected = !history;
     mirror.doubt();
     this.#replace(mirror, updates);
   }

@@ -24,6 +24,8 @@ export interface Checkpoint extends Position {
   base?: string;
   trail?: readonly Step[];
   unverified?: Anchor;
+  /** The document keeps its history, and the state has all of it that the stream had. Releases before 0.8 do not store it. */
+  history?: true;
 }
 
 /** The stream's newest snapshot that is known, and the updates after it. Its size is 0 if there is none that can be read. */
@@ -64,6 +66,8 @@ export class Mirror implements Position {
   unverified: Anchor | undefined;
   /** The server no longer has the offset, or has other content before it. */
   stale = false;
+  /** It began with a stored state that may lack deleted content. */
+  collected = false;
   /** By how many bytes the encoded document was smaller than the snapshot at the last `measure`. */
   shrunk = 0;
   /** The number of operations in messages since the last `measure`. */
@@ -82,6 +86,12 @@ export class Mirror implements Position {
 
   get offset(): string {
     return this.#offset;
+  }
+
+  /** Whether the document keeps its history, and the stream may have more of that than the mirror. */
+  get lacksHistory(): boolean {
+    const history = this.replica.history?.();
+    return history === "partial" || (history === "whole" && this.collected);
   }
 
   /** What to compare with the stream next. */
@@ -164,7 +174,8 @@ export class Mirror implements Position {
   encode(identity: string | undefined): Uint8Array {
     const { offset, createdAt, snapshot, base, unverified } = this;
     const trail = this.stale ? undefined : this.trail;
-    const checkpoint: Checkpoint = { identity, createdAt, offset, snapshot, waiting: this.replica.waiting().map(toBase64), base, trail, unverified };
+    const history = this.replica.history?.() && !this.lacksHistory ? true : undefined;
+    const checkpoint: Checkpoint = { identity, createdAt, offset, snapshot, waiting: this.replica.waiting().map(toBase64), base, trail, unverified, history };
     const [text, length] = [encodeText(JSON.stringify(checkpoint)), new Uint8Array(4)];
     new DataView(length.buffer).setUint32(0, text.length);
     return concat([this.replica.encode(), text, length, encodeText(mark)]);

@@ -24,8 +24,8 @@ export type Entry = Readonly<Pending & Contents & Progress>;
 export const keyOf = ({ producer, seq }: Pending): string => `${producer} ${String(seq)}`;
 
 /** Producer ids sort by time, so that updates are loaded after those that they depend on, and end in the stream's identity. */
-export const newProducerId = (identity: string | undefined, mark = ""): string =>
-  temporaryProducerId(Date.now().toString(36) + mark) + (identity === undefined ? "" : `.${identity}`);
+export const newProducerId = (identity: string | undefined, mark = "", time = Date.now()): string =>
+  temporaryProducerId(time.toString(36) + mark) + (identity === undefined ? "" : `.${identity}`);
 
 export const byAge = (a: Pending, b: Pending): number => (a.producer === b.producer ? a.seq - b.seq : a.producer < b.producer ? -1 : 1);
 
@@ -98,6 +98,14 @@ export class Outbox {
     this.#insert(entry);
     this.onAdd(entry);
     return entry;
+  }
+
+  /** Adds an entry that is uploaded before all others, also by another tab. */
+  addFirst(update: Uint8Array, contents: Contents, identity: string | undefined): void {
+    const entry: Entry = { producer: newProducerId(identity, "", 0), seq: 0, update, ...contents, stored: "no" };
+    this.#insert(entry);
+    this.#arrange([entry, ...this.#all]);
+    this.onAdd(entry);
   }
 
   /** Takes over entries that other providers have stored. Later edits may depend on them, so they get a younger producer. */

@@ -107,6 +107,7 @@ export class Provider {
       const cause = this.#copy?.unread;
       unread = cause && new Error(`the storage cannot be read, and may have edits that are not uploaded: ${cause.message}`, { cause });
       wanted = (version ?? this.#ledger.audit()).addAll(outbox.ranges);
+      if (this.#ledger.local.prelude) wanted.addAll(this.#ledger.local.prelude.ranges);
       faults.changed.notify();
     }).catch(faults.report);
     session.retry();

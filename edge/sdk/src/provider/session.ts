@@ -239,6 +239,10 @@ export class Session {
     }
     const own = this.#format.foreignWriters || this.ledger.outbox.size > 0;
     this.ledger.receive(mirror, messages, offset);
+    if (mirror.lacksHistory) {
+      mirror.stale = true;
+      throw new Reconnect();
+    }
     [this.upToDate, this.closed] = [upToDate || closed, closed];
     if (messages.length > 0) this.copy?.syncSoon();
     if (this.#format.foreignWriters && (messages.length > 0 || this.phase !== "online")) this.#snapshots.takeOn();
@@ -252,6 +256,8 @@ export class Session {
     if (!signal.aborted) await this.copy?.sync();
     signal.throwIfAborted();
     this.ledger.confirmDerived();
+    this.ledger.addPrelude();
+    const warning = this.loaded ? undefined : this.ledger.local.warning?.();
     [this.loaded, this.gone] = [true, undefined];
     this.faults.set("read", undefined);
     if (this.ledger.outbox.entries.length === 0) for (const kind of ["write", "connection"] as const) this.faults.set(kind, undefined);
@@ -260,6 +266,7 @@ export class Session {
     const { outbox } = this.ledger;
     const incomplete = (): boolean => this.ledger.waiting !== undefined;
     this.#snapshots.start({ ...to, mirror, signal, incomplete, unread: () => outbox.acknowledged.size > 0, unsent: () => outbox.unsent.size > outbox.stuck.size });
+    if (warning) this.faults.report(warning);
     await this.#uploader.run(to, signal).catch((error: unknown) => {
       throw isRefusal(error) ? new Reconnect() : error;
     });

@@ -200,7 +200,7 @@ export class Snapshots {
       else this.#responsible = true; // its snapshot may be older than this client's updates
       return;
     }
-    if (mirror.snapshot.gap) return;
+    if (mirror.snapshot.gap || mirror.lacksHistory) return;
     const unread = target.unread();
     const [offset, before, { state, waiting }] = [mirror.offset, { ...mirror.snapshot }, mirror.measure()];
     const repeated = format.encode(waiting);

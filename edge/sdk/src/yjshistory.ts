@@ -1,0 +1,18 @@
+// The mark by which a Yjs document says that it keeps its history. docs/internals/formats/document.md describes it.
+import type * as Y from "yjs";
+import { concat } from "./bytes.js";
+import { varUint } from "./frames.js";
+import { Ranges } from "./provider/ranges.js";
+
+/** The client that is reserved for the mark: "ursu" in ASCII. */
+const client = 0x75727375;
+
+/** Returns the mark's operations. */
+export const markRanges = (): Ranges => new Ranges().add(String(client), 0, 1).add(`-${String(client)}`, 0, 1);
+
+/** Returns the mark as an update: one collected struct of length 1 at clock 0, and its deletion. */
+export const markUpdate = (): Uint8Array => concat([1, 1, client, 0, 0, 1, 1, client, 1, 0, 1].map((number) => varUint(number)));
+
+export const includesMark = (ranges: Ranges): boolean => ranges.authors.has(String(client));
+
+export const isMarked = ({ store }: Y.Doc): boolean => store.clients.has(client);
