@@ -193,6 +193,7 @@ const commands = {
   believe: (world, place) => believe(world, world.tab(place)),
   settle: (world, place) => settle(world, world.tab(place)),
   wait: (_, ms) => pause(ms),
+  "keep history": (world) => void (world.keepHistory = true), // in the tabs that open later
   close,
   crash,
   async reload(world, place, how) {

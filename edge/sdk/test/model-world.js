@@ -39,7 +39,7 @@ class Tab {
     // A device that has had the document must not create it again, whatever this option says.
     const create = this.device.loaded && !this.device.failed;
     const storage = page.storage(this.device.disk?.storage(() => this.alive, { atomic: settings.atomic, afterLoad: () => this.afterLoad?.() }));
-    this.provider = connect(this.doc, client.stream(name), { storage, create, snapshotEvery: settings.snapshotEvery, trim: settings.trim, onStatus, onError() {} });
+    this.provider = connect(this.doc, client.stream(name), { storage, create, snapshotEvery: settings.snapshotEvery, trim: settings.trim, keepHistory: this.world.keepHistory, onStatus, onError() {} });
     if (settings.list) this.neighbour = connect(crdt.create(), client.stream(`${name}-neighbour`), { onError() {} }); // both are read on one list request
   }
 

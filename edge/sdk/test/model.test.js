@@ -72,6 +72,9 @@ const settings = fc.record({ snapshotEvery: oneOf(undefined, 1, 3), trim: fc.boo
 
 // Histories that have found a fault.
 const histories = {
+  "the mark of history arrives at open tabs, and is lost in a restore": [
+    ["edit", 0, "insert"], ["edit", 0, "delete"], ["flush", 0], ["settle", 2], ["keep history"], ["edit", 1, "insert"], ["flush", 1], ["edit", 2, "delete"], ["restore", 100], ["crash", 1], ["flush", 2],
+  ],
   "an edit that destroy() uploads stays out of the next document": [["edit", 1, "insert"], ["close", 1], ["replace"]],
   "a tab learns the identity that another has stored": [["network", 0, "offline"], ["edit", 0, "insert"], ["settle", 0], ["flush", 1], ["close", 1], ["replace"]],
   "uploads reach a restored stream before the live read does": [["edit", 2, "large"], ["flush", 2], ["network", 2, "slow reads"], ["restore", 100], ["edit", 2, "insert"], ["flush", 2]],

@@ -1,0 +1,132 @@
+// Saved versions of a document outlast its snapshots.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import * as Y from "yjs";
+import { base64, kinds, memoryStorage, openDocument, read } from "./documents.js";
+import { bucket, create, fresh, json, until } from "./setup.js";
+
+const { yjs, loro } = kinds;
+const draft = "The price is 100 euros.";
+const publisher = { snapshotEvery: 1, trim: true };
+const editor = () => ({ doc: new Y.Doc({ gc: false }), keepHistory: true, snapshotEvery: Infinity });
+
+async function open(t, stream, options, kind = yjs) {
+  const client = openDocument(t, kind, stream, options);
+  await client.provider.loaded;
+  return client;
+}
+
+// Saves a version, and deletes a part of it.
+async function revise({ doc, provider }) {
+  doc.getText("t").insert(0, draft);
+  const version = Y.snapshot(doc);
+  doc.getText("t").delete(13, 3);
+  await provider.flush();
+  return version;
+}
+
+// Edits, and returns when the stream is only a snapshot.
+async function compact(stream, { doc, provider }, kind = yjs) {
+  await provider.flush();
+  kind.type(doc, "!");
+  await provider.flush();
+  await until(async () => {
+    const { offset, retainedOffset } = await stream.head();
+    return retainedOffset === offset;
+  });
+}
+
+async function shown(t, stream, version) {
+  const { doc, provider, errors } = await open(t, stream, { doc: new Y.Doc({ gc: false }), snapshotEvery: Infinity });
+  await provider.destroy();
+  assert.deepEqual(errors, []);
+  return read(Y.createDocFromSnapshot(doc, version));
+}
+
+for (const contentType of [json, "application/octet-stream"]) {
+  test(`${contentType}: a publisher with a default document keeps the history, after setAttrs too`, async (t) => {
+    const stream = await create(fresh(), contentType);
+    const version = await revise(await open(t, stream, editor()));
+    await stream.setAttrs({ title: "Offer" });
+    const backend = await open(t, stream, publisher);
+    await compact(stream, backend);
+    assert.equal(await shown(t, stream, version), draft);
+    assert.deepEqual([[...backend.doc.share.keys()], backend.errors], [["t"], []]);
+  });
+}
+
+for (const reloads of [false, true]) {
+  test(`a publisher that has discarded content before the mark downloads it again${reloads ? ", after a reload" : ""}`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const version = await revise(await open(t, stream, { ...editor(), keepHistory: false }));
+    let backend = await open(t, stream, { ...publisher, storage });
+    await until(async () => (await storage.load()).state);
+    if (reloads) await backend.provider.destroy();
+    await openDocument(t, yjs, stream, editor()).provider.flush();
+    if (reloads) backend = await open(t, stream, { ...publisher, storage });
+    await until(() => !backend.doc.gc);
+    await compact(stream, backend);
+    assert.equal(await shown(t, stream, version), draft);
+  });
+}
+
+test("the local copy has the history, and resumes without a download", async (t) => {
+  const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+  const version = await revise(await open(t, stream, editor()));
+  await (await open(t, stream, { storage })).provider.destroy();
+  const urls = [];
+  const { doc } = await open(t, stream, { storage, intercept: (url) => void urls.push(url) });
+  assert.equal(read(Y.createDocFromSnapshot(doc, version)), draft);
+  assert.deepEqual(urls.filter((url) => url.includes("bootstrap")), []);
+});
+
+test("a state that an earlier release has collected is not published", async (t) => {
+  const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+  const author = await open(t, stream, editor());
+  const version = await revise(author);
+  const [{ offset, identity, createdAt }, collected] = [await stream.head(), new Y.Doc()];
+  Y.applyUpdate(collected, yjs.encode(author.doc));
+  const [checkpoint, length] = [Buffer.from(JSON.stringify({ identity, createdAt, offset, snapshot: { size: 0, updates: 3, bytes: 0 }, waiting: [] })), Buffer.alloc(4)];
+  length.writeUInt32BE(checkpoint.length);
+  await storage.save(new Uint8Array(Buffer.concat([yjs.encode(collected), checkpoint, length, Buffer.from("\0ursula1")])), []);
+  await compact(stream, await open(t, stream, { ...publisher, storage }));
+  assert.equal(await shown(t, stream, version), draft);
+});
+
+test("the mark is uploaded first and once, and outlasts a snapshot by a client that ignores it", async (t) => {
+  const stream = bucket.stream(fresh());
+  const first = openDocument(t, yjs, stream, editor());
+  yjs.type(first.doc, "a");
+  await first.provider.flush();
+  await openDocument(t, yjs, stream, editor()).provider.flush();
+  const [{ messages, offset }, earlier] = [await stream.bootstrap(), new Y.Doc()];
+  assert.deepEqual([JSON.stringify(messages[0]), messages.length], [base64(Buffer.from("0101f5e6c9ab0700000101f5e6c9ab07010001", "hex")), 2]);
+  for (const message of messages) Y.applyUpdate(earlier, Buffer.from(message, "base64"));
+  await stream.publishSnapshot(offset, yjs.encode(earlier), { contentType: "application/octet-stream; mirror=1" });
+  await stream.trim(offset);
+  assert.equal((await open(t, stream)).doc.gc, false);
+});
+
+test("only an editor with gc: false and no option is warned, and other documents still shrink", async (t) => {
+  const stream = bucket.stream(fresh());
+  const [warned, silenced, plain] = [await open(t, stream, { doc: new Y.Doc({ gc: false }), snapshotEvery: Infinity }), await open(t, stream, { ...editor(), keepHistory: false }), await open(t, stream, publisher)];
+  await revise(warned);
+  await until(() => read(plain.doc) === read(warned.doc));
+  await compact(stream, plain);
+  assert.match(warned.errors[0].message, /keepHistory/);
+  assert.deepEqual([warned.errors.length, silenced.errors, plain.errors, plain.doc.gc], [1, [], [], true]);
+  assert.ok(!Buffer.from((await stream.bootstrap()).snapshot.data).includes("100"));
+});
+
+test("loro: snapshots and the local copy have the whole history", async (t) => {
+  const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+  const author = await open(t, stream, { snapshotEvery: Infinity }, loro);
+  loro.type(author.doc, draft);
+  const version = author.doc.frontiers();
+  author.doc.getText("t").delete(13, 3);
+  await author.provider.flush();
+  const backend = await open(t, stream, { ...publisher, storage }, loro);
+  await compact(stream, backend, loro);
+  await backend.provider.destroy();
+  for (const options of [{}, { storage }]) assert.equal(read((await open(t, stream, options, loro)).doc.forkAt(version)), draft);
+});
