@@ -17,12 +17,12 @@ export interface LoroOptions extends ProviderOptions {
 const pollMs = 1000;
 
 /** Keeps a Loro document in a stream, which it creates if there is none. It commits edits that are left open for a second. */
-export function connectLoro(doc: LoroDoc, stream: Stream | string, options: LoroOptions = {}): Provider {
+export function connectLoro(doc: LoroDoc, stream: Stream | string, options: LoroOptions = {}): Provider<LoroDoc> {
   // Loro has one build for each kind of bundler, so the class comes from the application's document.
   const Doc = doc.constructor as new () => LoroDoc;
   const completed = new WeakSet<Uint8Array>(); // shallow snapshots whose history a mirror has found after them
   let applying = false;
-  const local: Local = {
+  const local: Local<LoroDoc> = {
     doc,
     formats: [jsonFormat],
     apply(updates) {
@@ -50,6 +50,11 @@ export function connectLoro(doc: LoroDoc, stream: Stream | string, options: Loro
     export: (ranges) => exportRanges(doc, ranges),
     inspect: (update) => inspect(new Doc(), update),
     unobserved: { uncommitted: () => doc.getPendingTxnLength() > 0, count: () => doc.opCount(), version: () => rangesOf(doc.oplogVersion()) },
+    async draft(fill) {
+      const draft = new Doc();
+      await fill(draft);
+      return draft.export({ mode: "update" });
+    },
     replica: () => replicaOf(Doc, completed),
     observe(edited, changed) {
       let count = doc.opCount();

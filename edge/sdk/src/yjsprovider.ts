@@ -20,7 +20,7 @@ export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOpt
   keepHistory?: boolean;
 }
 
-export interface YjsProvider<A extends Awareness = Awareness> extends Provider {
+export interface YjsProvider<A extends Awareness = Awareness> extends Provider<Y.Doc> {
   /** The option `awareness`, where editor bindings such as Tiptap's carets look for it. */
   awareness: A | undefined;
 }
@@ -47,7 +47,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
   const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
   const held = (): number => (doc.store.pendingStructs?.update.length ?? 0) + (doc.store.pendingDs?.length ?? 0);
   let onRelease: (() => void) | undefined;
-  const local: Local = {
+  const local: Local<Y.Doc> = {
     doc,
     formats: [jsonFormat, framedFormat],
     apply(updates) {
@@ -63,6 +63,13 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     export: (ranges) => exportRanges(Y, doc, ranges),
     inspect: (update) => ({ ranges: rangesOf(Y, Y.decodeUpdate(update)) }),
     flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
+    async draft(fill) {
+      const draft = new Y.Doc();
+      await fill(draft);
+      if ([...draft.subdocs].some(isUnsynced)) throw unsynced;
+      return Y.encodeStateAsUpdate(draft);
+    },
+    marks: markRanges(),
     prelude: keepHistory ? { update: markUpdate(), ranges: markRanges() } : undefined,
     warning: () => (keepHistory === undefined && !doc.gc && !isMarked(doc) ? new Error(unmarked) : undefined),
     replica: () => replicaOf(Y, doc),

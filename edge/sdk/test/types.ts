@@ -9,6 +9,10 @@ import * as Y from "yjs";
 const bucket = new Bucket("http://127.0.0.1:4437");
 export const providers: Provider[] = [connectYjs(new Y.Doc(), bucket.stream("a")), connectLoro(new LoroDoc(), bucket.stream("b"))];
 
+await connectYjs(new Y.Doc(), bucket.stream("a"), { keepHistory: true }).initialize((draft) => draft.getXmlFragment("body"));
+await connectLoro(new LoroDoc(), bucket.stream("b")).initialize((draft) => draft.getMovableList("list"));
+connectYjs(new Y.Doc(), bucket.stream("a")).awareness?.getLocalState();
+
 connectLoro(new LoroDoc(), bucket.stream("c"), { ephemeral: new EphemeralStore<{ cursor: number }>() });
 
 for await (const update of bucket.follow<{ n: number }>({ a: "-1" })) {

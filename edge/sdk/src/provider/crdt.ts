@@ -9,8 +9,8 @@ export interface Contents {
 }
 
 /** The application's document. */
-export interface Local {
-  readonly doc: object;
+export interface Local<Doc extends object = object> {
+  readonly doc: Doc;
   /** The formats in which a stream may have such a document. */
   readonly formats: readonly Format[];
   apply(updates: readonly Uint8Array[]): void;
@@ -37,6 +37,10 @@ export interface Local {
   };
   /** Returns an error if the document has content that is outside its version, and does not sync. */
   flaw?(): Error | undefined;
+  /** Returns the edits that `fill` makes in a new document. */
+  draft(fill: (doc: Doc) => unknown): Promise<Uint8Array>;
+  /** The operations that only say how the document is kept, and are no content. */
+  readonly marks?: Ranges;
   /** An update that the stream must have before this client's edits. */
   readonly prelude?: Contents & { update: Uint8Array };
   /** Returns what the application should know about its document, once that is loaded. */

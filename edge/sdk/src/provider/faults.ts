@@ -49,9 +49,14 @@ export class Faults {
     this.changed.notify();
   }
 
+  /** Reports whether a retry cannot cure a failure. */
+  isPermanent(error: unknown): error is UrsulaError {
+    return isRefusal(error) && !isErrorPage(error) && !(error.status === 401 && this.credential.renewable);
+  }
+
   /** Records a failed request, and reports whether a retry cannot cure it. */
   failed(kind: "read" | "write", error: unknown): boolean {
-    const permanent = isRefusal(error) && !isErrorPage(error) && !(error.status === 401 && this.credential.renewable);
+    const permanent = this.isPermanent(error);
     this.failures++;
     if (permanent) this.permanent = { error };
     const refused = isRefusal(error) || this.credential.refusedWith(error);

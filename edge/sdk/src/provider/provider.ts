@@ -5,6 +5,7 @@ import { Scope, within } from "../wait.js";
 import type { Local } from "./crdt.js";
 import { eraseAll, eraseOwn } from "./erase.js";
 import { Faults } from "./faults.js";
+import { Initializer } from "./initial.js";
 import { Ledger } from "./ledger.js";
 import { LocalCopy } from "./localcopy.js";
 import type { ProviderOptions, Status } from "./options.js";
@@ -22,7 +23,7 @@ const eraseMs = 10_000;
 const destroyed = (): Error => new DOMException("the provider was destroyed", "AbortError");
 
 /** Keeps a CRDT document in a stream of updates. edge/sdk/DESIGN.md has the invariants. */
-export class Provider {
+export class Provider<Doc extends object = object> {
   /** Keeps Vue from wrapping the provider in a proxy, which has no private fields. */
   readonly [Symbol.toStringTag]: string = "Provider";
   readonly #options: ProviderOptions;
@@ -30,6 +31,7 @@ export class Provider {
   readonly #ledger: Ledger;
   readonly #copy: LocalCopy | undefined;
   readonly #session: Session;
+  readonly #initializer: Initializer;
   readonly #presence: Presence | undefined;
   readonly #listeners = new Scope();
   readonly #truncated = new Error("retention has deleted the document's first updates, and it has no snapshot");
@@ -39,7 +41,7 @@ export class Provider {
   #erasing = false;
 
   /** @internal */
-  constructor(local: Local, stream: Stream, options: ProviderOptions, roster?: Roster) {
+  constructor(local: Local<Doc>, stream: Stream, options: ProviderOptions, roster?: Roster) {
     if (!((options.snapshotEvery ?? 1) >= 1)) throw new TypeError("snapshotEvery is at least 1");
     this.#options = options;
     const report = (error: unknown): void => {
@@ -51,6 +53,7 @@ export class Provider {
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
     this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.size > 0);
     this.#session = new Session(stream, ledger, this.#copy, faults, options, this.#presence);
+    this.#initializer = new Initializer(this.#session, ledger, faults, stream.backoff);
     this.#listen();
     this.#session.run().catch(faults.report);
     void this.#publishStatus();
@@ -82,6 +85,23 @@ export class Provider {
       identity: this.#ledger.identity, closed, gone, error: readError ?? writeError, readError, writeError, storageError: storage, connectionError: connection,
       presenceError: this.#presence?.error,
     };
+  }
+
+  /**
+   * Gives the document its initial content, unless it has ever had any. Of all clients that try, only one succeeds. `fill` gets a new
+   * document to edit, and only if this one is still empty. The result tells whether its edits became the content; either way, the
+   * document then has what was first. It waits while an empty document is offline, and rejects on a refusal, an abort or `destroy`.
+   */
+  async initialize(fill: (draft: Doc) => unknown, { signal }: Cancel = {}): Promise<boolean> {
+    if (typeof fill !== "function") throw new TypeError("initialize takes a function that edits a new document");
+    if (this.#destroying) throw destroyed();
+    const scope = new Scope(signal);
+    this.#listeners.signal.addEventListener("abort", () => { scope.abort(destroyed()); }, { signal: scope.signal });
+    try {
+      return await this.#initializer.run(() => this.#ledger.local.draft(fill as (draft: object) => unknown), scope.signal);
+    } finally {
+      scope.abort();
+    }
   }
 
   /** Returns the updates that the server has not acknowledged. They depend on the rest of the document, which has them too. */

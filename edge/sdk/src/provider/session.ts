@@ -1,6 +1,6 @@
 import { now, Timer } from "../clock.js";
 import { pauseAfter } from "../connection.js";
-import { hasCode, hasStatus, isErrorPage } from "../errors.js";
+import { hasCode, hasStatus, isErrorPage, UnknownOutcomeError } from "../errors.js";
 import type { Channel } from "../follower.js";
 import type { Batch } from "../live.js";
 import { type Head, isStart, type Stream } from "../stream.js";
@@ -11,7 +11,7 @@ import { checkIdentity, download, find, formatOf, replaced } from "./handshake.j
 import type { Ledger } from "./ledger.js";
 import type { LocalCopy } from "./localcopy.js";
 import type { Mirror } from "./mirror.js";
-import { hasPassed, sameIncarnation } from "./offsets.js";
+import { distance, hasPassed, sameIncarnation } from "./offsets.js";
 import type { ProviderOptions } from "./options.js";
 import { Snapshots } from "./snapshots.js";
 import { Uploader } from "./uploader.js";
@@ -72,14 +72,7 @@ export class Session {
   ) {
     this.#stream = stream.withoutRetries();
     this.#snapshots = new Snapshots(this.#stream, options, faults, (signal) => this.#verifier(signal), () => { this.reconnect(); });
-    this.#uploader = new Uploader(this.#stream, ledger, faults, () => {
-      this.#snapshots.takeOn();
-      this.#snapshots.consider("own");
-      this.#probeTimer ??= new Timer(probeAfterMs, () => {
-        this.#probeTimer = undefined;
-        if (this.phase === "online") void this.probe();
-      }, false);
-    });
+    this.#uploader = new Uploader(this.#stream, ledger, faults, () => { this.#wrote(); });
   }
 
   get writing(): boolean {
@@ -138,6 +131,27 @@ export class Session {
     return false;
   }
 
+  /** Returns the stream's ETag, if the mirror has all that the stream has with it. */
+  async etagOfMirror(signal: AbortSignal): Promise<string | undefined> {
+    const { mirror } = this.ledger;
+    const { etag, offset, createdAt } = await this.#stream.head({ signal });
+    if (!(await this.probe()) || !mirror || mirror !== this.ledger.mirror) return undefined;
+    return createdAt === mirror.createdAt && distance(mirror.offset, offset) <= 0 ? etag : undefined;
+  }
+
+  /** Appends an update that is not in the outbox, if the stream has this ETag. It does not retry. */
+  async appendIf(ifMatch: string, update: Uint8Array, signal: AbortSignal): Promise<void> {
+    const format = this.#format;
+    try {
+      await this.#stream.append(format.encode([update]), { contentType: format.contentType, ifMatch, identityMatch: this.ledger.identity, signal });
+    } catch (error) {
+      if (!isRefusal(error) || error instanceof UnknownOutcomeError) this.#wrote();
+      throw error;
+    }
+    this.#stream.client.follower.hurry();
+    this.#wrote();
+  }
+
   /** Starts what should not be left to other clients. It counts as `writing`. */
   leave(): void {
     this.#snapshots.leave();
@@ -147,6 +161,16 @@ export class Session {
     this.#enter("stopped");
     this.#probeTimer?.cancel();
     this.#stop.abort();
+  }
+
+  /** Follows each upload that may have been stored. */
+  #wrote(): void {
+    this.#snapshots.takeOn();
+    this.#snapshots.consider("own");
+    this.#probeTimer ??= new Timer(probeAfterMs, () => {
+      this.#probeTimer = undefined;
+      if (this.phase === "online") void this.probe();
+    }, false);
   }
 
   #verifier(signal: AbortSignal): Verifier {

@@ -1,0 +1,65 @@
+// Initial content. It bypasses the outbox and the document, because an update that has lost the race must never be merged.
+import type { BackoffOptions } from "@durable-streams/client";
+import { pauseAfter } from "../connection.js";
+import { hasStatus, UnknownOutcomeError } from "../errors.js";
+import { abortable, sleep } from "../wait.js";
+import type { Faults } from "./faults.js";
+import type { Ledger } from "./ledger.js";
+import type { Ranges } from "./ranges.js";
+import type { Session } from "./session.js";
+
+/** Gives a document its first content, by an append that succeeds only while the stream has none. */
+export class Initializer {
+  constructor(
+    private readonly session: Session,
+    private readonly ledger: Ledger,
+    private readonly faults: Faults,
+    private readonly backoff: Readonly<BackoffOptions>,
+  ) {}
+
+  /** Returns once the document has had content, and reports whether that is the update of `draft`, which it calls at most once. */
+  async run(draft: () => Promise<Uint8Array>, signal: AbortSignal): Promise<boolean> {
+    const { session, ledger, faults, backoff } = this;
+    let own: { update: Uint8Array; ranges: Ranges } | undefined;
+    let sent = false; // from then on, only the stream can tell the outcome
+    for (let failures = 0; ; ) {
+      signal.throwIfAborted();
+      if (this.#streamIsUsed()) return own !== undefined && ledger.mirror?.received.covers(own.ranges) === true;
+      if (!sent && session.phase !== "loading" && this.#hasContent(ledger.local.version())) return false;
+      if (session.phase !== "online") {
+        if (faults.readRefusal) throw faults.readRefusal;
+        await faults.changed.wait(signal);
+      } else if (!own) {
+        const update = await abortable(draft(), signal);
+        own = { update, ranges: ledger.local.inspect(update).ranges };
+        if (!this.#hasContent(own.ranges)) return false;
+      } else {
+        try {
+          const etag = await abortable(session.etagOfMirror(signal), signal);
+          if (etag !== undefined && !this.#streamIsUsed()) {
+            sent = true;
+            await session.appendIf(etag, own.update, signal);
+          }
+        } catch (thrown) {
+          const error = thrown instanceof UnknownOutcomeError ? thrown.cause : thrown;
+          if (!hasStatus(error, 412)) {
+            if (faults.isPermanent(error)) throw error;
+            await sleep(pauseAfter(failures++, backoff, error), signal);
+            continue;
+          }
+        }
+        if (!this.#streamIsUsed()) await faults.changed.wait(signal, pauseAfter(failures++, backoff));
+      }
+    }
+  }
+
+  /** Deleted content counts, and so does that which retention or an unfinished copy has left out. */
+  #streamIsUsed(): boolean {
+    const { mirror } = this.ledger;
+    return mirror !== undefined && (this.#hasContent(mirror.received) || mirror.snapshot.gap === true || mirror.snapshot.truncatedAt !== undefined);
+  }
+
+  #hasContent(ranges: Ranges): boolean {
+    return !ranges.minus(this.ledger.local.marks).empty;
+  }
+}

@@ -1,0 +1,105 @@
+// Initial content is set exactly once.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
+import { bucket, create, fresh, json, until } from "./setup.js";
+
+const offline = () => Promise.reject(new TypeError("fetch failed"));
+const never = () => assert.fail("the document has had content");
+
+// Returns an `intercept` that holds appends until so many have arrived.
+function together(count) {
+  let release;
+  const all = new Promise((resolve) => (release = resolve));
+  return async (_, { method }) => {
+    if (method !== "POST") return;
+    if (--count <= 0) release();
+    await all;
+  };
+}
+
+for (const [name, kind] of Object.entries(kinds)) {
+  const fill = (text) => (draft) => kind.type(draft, text);
+
+  for (const contentType of name === "yjs" ? [json, "application/octet-stream"] : [json]) {
+    test(`${name}, ${contentType}: of editors that append at once, one sets the content`, async (t) => {
+      const [stream, intercept] = [await create(fresh(), contentType), together(3)];
+      const editors = ["a", "b", "c"].map((text) => ({ text, ...openDocument(t, kind, stream, { intercept }) }));
+      const won = await Promise.all(editors.map(({ provider, text }) => provider.initialize(fill(text))));
+      const { text } = editors[won.indexOf(true)];
+      assert.deepEqual([won.filter(Boolean).length, ...editors.map(({ doc }) => read(doc)), await readAnew(t, kind, stream)], [1, text, text, text, text]);
+      assert.deepEqual(editors.flatMap(({ errors }) => errors), []);
+      await until(async () => (await stream.head()).snapshotOffset); // retention stops only there
+    });
+  }
+
+  test(`${name}: a lost request and a lost response`, async (t) => {
+    const stream = bucket.stream(fresh());
+    let [posts, fills] = [0, 0];
+    const intercept = async (url, init) => {
+      if (init.method !== "POST") return;
+      if (++posts > 1) await fetch(url, init);
+      await offline();
+    };
+    const { doc, provider } = openDocument(t, kind, stream, { intercept });
+    assert.equal(await provider.initialize((draft) => (fills++, kind.type(draft, "a"))), true);
+    assert.deepEqual([read(doc), fills, await readAnew(t, kind, stream)], ["a", 1, "a"]);
+  });
+
+  test(`${name}: a request that arrives after a reload changes nothing`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    let late;
+    const intercept = (url, init) => (init.method === "POST" ? ((late = () => fetch(url, { ...init, signal: undefined })), offline()) : undefined);
+    const before = openDocument(t, kind, stream, { storage, intercept });
+    const ended = assert.rejects(before.provider.initialize(fill("a")), { name: "AbortError" });
+    await until(() => late);
+    await Promise.all([before.provider.destroy(), ended]);
+    assert.equal(await openDocument(t, kind, stream, { storage }).provider.initialize(fill("b")), true);
+    assert.deepEqual([(await late()).status, await readAnew(t, kind, stream)], [412, "b"]);
+  });
+
+  test(`${name}: offline, an empty document waits, and a local copy with content does not`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    let online = false;
+    const { doc, provider } = openDocument(t, kind, stream, { intercept: () => (online ? undefined : offline()) });
+    const waiting = provider.initialize(never);
+    await assert.rejects(provider.initialize(never, { signal: AbortSignal.timeout(1) }), { name: "TimeoutError" });
+    const other = openDocument(t, kind, stream, { storage });
+    await other.provider.initialize(fill("a"));
+    await other.provider.flush();
+    await other.provider.destroy();
+    online = true;
+    assert.deepEqual([await waiting, read(doc)], [false, "a"]);
+    assert.equal(await openDocument(t, kind, stream, { storage, intercept: offline }).provider.initialize(never), false);
+  });
+
+  test(`${name}: a document that was emptied stays empty, also behind a snapshot`, async (t) => {
+    const stream = bucket.stream(fresh());
+    const { doc, provider } = openDocument(t, kind, stream, { snapshotEvery: Infinity });
+    await provider.initialize(fill("a"));
+    doc.getText("t").delete(0, 1);
+    await provider.flush();
+    assert.equal(await openDocument(t, kind, stream).provider.initialize(never), false);
+    const { offset } = await stream.head();
+    await stream.publishSnapshot(offset, kind.encode(doc));
+    await stream.trim(offset);
+    assert.equal(await openDocument(t, kind, stream).provider.initialize(never), false);
+  });
+
+  test(`${name}: a refusal, an exception and an empty draft change nothing`, async (t) => {
+    const stream = await create(fresh(), json);
+    const { doc, provider } = openDocument(t, kind, stream, { intercept: (_, { method }) => method === "POST" && new Response(null, { status: 403 }) });
+    await assert.rejects(provider.initialize(fill("a")), { status: 403 });
+    await assert.rejects(provider.initialize(() => Promise.reject(new RangeError())), RangeError);
+    await assert.rejects(provider.initialize("a"), TypeError);
+    assert.deepEqual([await provider.initialize(() => {}), read(doc), provider.status.pending], [false, "", 0]);
+    await assert.rejects(openDocument(t, kind, bucket.stream(fresh()), { create: false }).provider.initialize(never), { status: 404 });
+  });
+}
+
+test("yjs: the mark of history is no content", async (t) => {
+  const stream = bucket.stream(fresh());
+  const editors = [0, 1].map(() => openDocument(t, kinds.yjs, stream, { keepHistory: true }));
+  await Promise.all(editors.map(({ provider }) => provider.initialize((draft) => kinds.yjs.type(draft, "a"))));
+  assert.equal(await readAnew(t, kinds.yjs, stream), "a");
+});
