@@ -224,11 +224,19 @@ const perListing = 1000
 
 // Streams lists the streams whose names begin with prefix, sorted by name. An error is the last element. The caller may stop early.
 func (b *Bucket) Streams(ctx context.Context, prefix string) iter.Seq2[Listed, error] {
-	return func(yield func(Listed, error) bool) {
-		for after := ""; ; {
-			page, err := b.page(ctx, prefix, after)
-			if err != nil {
-				yield(Listed{}, err)
+	return entries[Listed](ctx, b, b.listQuery(prefix))
+}
+
+// entries yields the entries of all pages of a listing.
+func entries[T any](ctx context.Context, b *Bucket, selection url.Values) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		query := maps.Clone(selection)
+		query.Set("limit", strconv.Itoa(perListing))
+		for {
+			var page listingPage[T]
+			r := request{op: "list", method: http.MethodGet, query: query, document: objectWith("streams", "has_more")}
+			if err := b.listing.doJSON(ctx, r, nil, &page); err != nil {
+				yield(*new(T), err)
 				return
 			}
 			for _, l := range page.Streams {
@@ -236,26 +244,16 @@ func (b *Bucket) Streams(ctx context.Context, prefix string) iter.Seq2[Listed, e
 					return
 				}
 			}
-			after = page.Next
 			if !page.More {
 				return
 			}
+			query.Set("after", page.Next)
 		}
 	}
 }
 
-type listingPage struct {
-	Streams []Listed `json:"streams"`
-	Next    string   `json:"next_cursor"`
-	More    bool     `json:"has_more"`
-}
-
-func (b *Bucket) page(ctx context.Context, prefix, after string) (page listingPage, err error) {
-	query := b.listQuery(prefix)
-	query.Set("limit", strconv.Itoa(perListing))
-	if after != "" {
-		query.Set("after", after)
-	}
-	err = b.listing.doJSON(ctx, request{op: "list", method: http.MethodGet, query: query, document: objectWith("streams", "has_more")}, nil, &page)
-	return page, err
+type listingPage[T any] struct {
+	Streams []T    `json:"streams"`
+	Next    string `json:"next_cursor"`
+	More    bool   `json:"has_more"`
 }

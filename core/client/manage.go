@@ -65,10 +65,10 @@ func (o CreateOptions) header() http.Header {
 		h.Set(headerIdentity, o.Identity)
 	}
 	if o.ForkOf != "" {
-		h.Set("Stream-Forked-From", o.ForkOf)
+		h.Set(headerForkedFrom, o.ForkOf)
 	}
 	if o.ForkAt != "" {
-		h.Set("Stream-Fork-Offset", string(o.ForkAt))
+		h.Set(headerForkOffset, string(o.ForkAt))
 	}
 	return h
 }

@@ -1,0 +1,35 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/url"
+)
+
+// DeletedStream is a deleted or expired stream that forks still read, as the server lists it. It keeps its name,
+// and counts toward its bucket's usage.
+type DeletedStream struct {
+	Listed // Status is "deleted", and Size is the bytes that count
+
+	ForkCount int `json:"fork_count"`
+	// Forks names those of the first 100 forks that the client may read. They may be deleted too.
+	Forks []string `json:"forks"`
+}
+
+// DeletedStreams is like Streams, for the deleted or expired streams that forks still read and that the client
+// may read. It reports no attributes. If a server before release 0.8 answers with other streams, the error
+// matches errors.ErrUnsupported.
+func (b *Bucket) DeletedStreams(ctx context.Context, prefix string) iter.Seq2[DeletedStream, error] {
+	return func(yield func(DeletedStream, error) bool) {
+		for s, err := range entries[DeletedStream](ctx, b, url.Values{"prefix": {prefix}, "deleted": {"true"}}) {
+			if err == nil && s.Status != "deleted" {
+				s, err = DeletedStream{}, fmt.Errorf("listing deleted streams needs a server of release 0.8: %w", errors.ErrUnsupported)
+			}
+			if !yield(s, err) || err != nil {
+				return
+			}
+		}
+	}
+}
