@@ -155,6 +155,10 @@ func (b *buckets) usage() *cobra.Command {
 			return listing.JSON(cmd, p)
 		}
 		printProperties(cmd.OutOrStdout(), p)
+		if deleted, _ := strconv.Atoi(string(p["deleted_streams"])); deleted > 0 {
+			usage.Warn(cmd, "deleted streams count until their last fork is deleted; list them with 'ursula stream ls --deleted --bucket %s --server %s'",
+				args[0], redacted(b.server))
+		}
 		return err
 	}
 	listing.AddFlag(cmd)

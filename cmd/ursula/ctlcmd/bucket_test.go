@@ -2,6 +2,7 @@ package ctlcmd
 
 import (
 	"bytes"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -40,6 +41,25 @@ func TestBuckets(t *testing.T) {
 		cmd.SetErr(&out)
 		if err := cmd.ExecuteContext(t.Context()); (err != nil) != step.fails || !strings.Contains(out.String(), step.want) {
 			t.Errorf("%s: %v\n%s", step.args, err, out.String())
+		}
+	}
+}
+
+func TestUsageSaysHowToListDeletedStreams(t *testing.T) {
+	for count, hints := range map[string]int{"0": 0, "2": 1} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write([]byte(`{"bucket_id":"docs","deleted_streams":` + count + `}`))
+		}))
+		defer server.Close()
+		var out, messages bytes.Buffer
+		cmd := New()
+		cmd.SetArgs([]string{"bucket", "--server", server.URL, "usage", "docs"})
+		cmd.SetOut(&out)
+		cmd.SetErr(&messages)
+		err := cmd.ExecuteContext(t.Context())
+		if err != nil || strings.Count(messages.String(), "stream ls --deleted --bucket docs --server "+server.URL) != hints || strings.Contains(out.String(), "ls") {
+			t.Errorf("%s deleted: %v, printed %q, said %q", count, err, &out, &messages)
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +20,7 @@ import (
 
 func newFork(c *connection) *cobra.Command {
 	var f createFlags
+	var record string // not an integer flag, which would take 010 for 8
 	cmd := &cobra.Command{
 		Use:   "fork SRC DST",
 		Short: "Create a stream that begins with the data of another one on the same server",
@@ -25,6 +28,14 @@ func newFork(c *connection) *cobra.Command {
 		Args:  usage.Args(cobra.ExactArgs(2)),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		numbered := cmd.Flags().Changed("at-record")
+		if numbered && cmd.Flags().Changed("at") {
+			return usage.Errorf("--at and --at-record exclude each other")
+		}
+		number, err := strconv.ParseUint(record, 10, 64)
+		if numbered && err != nil {
+			return usage.Errorf("--at-record is the number of a message, from 0, not %q", record)
+		}
 		from, to, err := c.resolveTwo(cmd, args)
 		if err != nil {
 			return err
@@ -43,6 +54,9 @@ func newFork(c *connection) *cobra.Command {
 			return err
 		}
 		f.options.ForkOf = from.EscapedPath()
+		if numbered {
+			return c.forkAtRecord(cmd, &f, s, *from, *to, number)
+		}
 		if err = f.create(cmd, s); errors.Is(err, client.ErrNotFound) {
 			return fmt.Errorf("fork %s: %w", from.EscapedPath(), err)
 		}
@@ -51,9 +65,24 @@ func newFork(c *connection) *cobra.Command {
 	c.names.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVar((*string)(&f.options.ForkAt), "at", "", "`offset` of SRC at which the fork diverges; empty: its tail")
+	flags.StringVar(&record, "at-record", "", "inherit the messages 0 to `N`-1 of a JSON stream, so that the fork's next message has the number N")
 	flags.Var(quantity.DurationFlag(&f.options.TTL, 0), "ttl", "expire after this long without a read or write; default: as SRC")
 	flags.StringVar(&f.expiresAt, "expires-at", "", "expire at this `time`, such as 2030-01-31T12:00:00Z")
 	return cmd
+}
+
+// forkAtRecord creates the fork s. It reads the source with the credential in the fork's URL, to, as the server does.
+func (c *connection) forkAtRecord(cmd *cobra.Command, f *createFlags, s *client.Stream, from, to url.URL, record uint64) error {
+	to.Path, to.RawPath = from.Path, from.RawPath
+	source, err := open(&to, c.options(to.String()))
+	if err != nil {
+		return err
+	}
+	info, created, err := s.CreateFork(cmd.Context(), source, record, f.options)
+	if err != nil {
+		return err
+	}
+	return f.report(cmd, info, created)
 }
 
 func newSnapshot(c *connection) *cobra.Command {

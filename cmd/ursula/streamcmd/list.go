@@ -42,7 +42,7 @@ func checkNames(names string) error {
 
 func newList(c *connection) *cobra.Command {
 	var from bucketFlags
-	var asJSON, attributes bool
+	var asJSON, attributes, deleted bool
 	cmd := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List the streams of an Ursula server whose names begin with PREFIX",
@@ -51,6 +51,9 @@ func newList(c *connection) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if attributes && !asJSON {
 			return usage.Errorf("--attrs needs --json")
+		}
+		if attributes && deleted {
+			return usage.Errorf("--attrs and --deleted exclude each other")
 		}
 		b, err := c.openBucket(from)
 		if err != nil {
@@ -69,19 +72,37 @@ func newList(c *connection) *cobra.Command {
 		if attributes {
 			b = b.WithAttributes()
 		}
-		write := writeTable
-		if asJSON {
-			write = writeJSON
+		switch ctx, out := cmd.Context(), cmd.OutOrStdout(); {
+		case deleted && asJSON:
+			return writeJSON(out, b.DeletedStreams(ctx, prefix))
+		case deleted:
+			return writeTable(out, "NAME\tTYPE\tBYTES\tFORKS", deletedRow, b.DeletedStreams(ctx, prefix))
+		case asJSON:
+			return writeJSON(out, b.Streams(ctx, prefix))
+		default:
+			return writeTable(out, "NAME\tTYPE\tBYTES\tSTATE\tCREATED", streamRow, b.Streams(ctx, prefix))
 		}
-		return write(cmd.OutOrStdout(), b.Streams(cmd.Context(), prefix))
 	}
 	from.add(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON object for each stream")
 	cmd.Flags().BoolVar(&attributes, "attrs", false, "with --json, include the attributes of each stream")
+	cmd.Flags().BoolVar(&deleted, "deleted", false, "list only the deleted or expired streams that forks keep, with their bytes and forks")
 	return cmd
 }
 
-func writeJSON(w io.Writer, streams iter.Seq2[client.Listed, error]) error {
+func streamRow(s client.Listed) string {
+	return fmt.Sprintf("%s\t%s\t%d\t%s\t%s", listing.Cell(s.Name), listing.Cell(s.ContentType), s.Size, s.Status, s.Created().UTC().Format(time.DateTime))
+}
+
+func deletedRow(s client.DeletedStream) string {
+	forks := s.Forks
+	if others := s.ForkCount - len(forks); others > 0 {
+		forks = append(forks, fmt.Sprintf("(%d not shown)", others))
+	}
+	return fmt.Sprintf("%s\t%s\t%d\t%s", listing.Cell(s.Name), listing.Cell(s.ContentType), s.Size, listing.Cell(strings.Join(forks, ", ")))
+}
+
+func writeJSON[T any](w io.Writer, streams iter.Seq2[T, error]) error {
 	encoder := json.NewEncoder(w)
 	for s, err := range streams {
 		if err != nil {
@@ -97,7 +118,7 @@ func writeJSON(w io.Writer, streams iter.Seq2[client.Listed, error]) error {
 // perTable is the number of rows that are aligned together, so that a long listing starts printing at once.
 const perTable = 1000
 
-func writeTable(w io.Writer, streams iter.Seq2[client.Listed, error]) error {
+func writeTable[T any](w io.Writer, heading string, row func(T) string, streams iter.Seq2[T, error]) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	rows := 0
 	for s, err := range streams {
@@ -105,9 +126,9 @@ func writeTable(w io.Writer, streams iter.Seq2[client.Listed, error]) error {
 			return err
 		}
 		if rows == 0 {
-			fmt.Fprintln(table, "NAME\tTYPE\tBYTES\tSTATE\tCREATED")
+			fmt.Fprintln(table, heading)
 		}
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\n", listing.Cell(s.Name), listing.Cell(s.ContentType), s.Size, s.Status, s.Created().UTC().Format(time.DateTime))
+		fmt.Fprintln(table, row(s))
 		rows++
 		if rows%perTable == 0 {
 			if err := table.Flush(); err != nil {

@@ -54,6 +54,10 @@ func (f *createFlags) create(cmd *cobra.Command, s *client.Stream) error {
 	if err != nil {
 		return err
 	}
+	return f.report(cmd, info, created)
+}
+
+func (f *createFlags) report(cmd *cobra.Command, info client.Info, created bool) error {
 	if !created && len(f.options.Body) > 0 {
 		fmt.Fprintln(cmd.ErrOrStderr(), "the stream existed already, so the data was not appended")
 	} else if !created {
@@ -120,7 +124,7 @@ func printOffset(cmd *cobra.Command, at client.Offset) error {
 }
 
 func newHead(c *connection) *cobra.Command {
-	cmd := c.command("head", "Print a stream's tail offset and settings", func(cmd *cobra.Command, s *client.Stream) error {
+	cmd := c.command("head", "Print a stream's tail offset and settings, and the source of a fork", func(cmd *cobra.Command, s *client.Stream) error {
 		info, err := s.Head(cmd.Context())
 		if err != nil {
 			return err
