@@ -91,6 +91,7 @@ func bucketTable(buckets []listedBucket, now time.Time) g.Node {
 type bucket struct {
 	Streams    int64 `json:"streams"`
 	Bytes      int64 `json:"bytes"`
+	Deleted    int64 `json:"deleted_streams"`
 	Written    int64 `json:"bytes_written_total"`
 	TTL        int64 `json:"ttl_seconds"`
 	KeepBytes  int64 `json:"keep_bytes"`
@@ -119,12 +120,20 @@ func (c *Console) bucketFacts(r *http.Request, name string) g.Node {
 	return h.Dl(h.Class("facts"),
 		fact("Streams", g.Text(limited(b.Streams, b.MaxStreams, number))),
 		fact("Size", g.Text(limited(b.Bytes, b.MaxBytes, size))),
+		g.If(b.Deleted > 0, fact("Deleted, but kept for forks", h.A(h.Href("#deleted"), g.Text(streamCount(b.Deleted))))),
 		fact("Ever written", g.Text(size(b.Written))),
 		g.If(b.KeepDays > 0, fact("Keeps", g.Text(number(b.KeepDays)+" days"))),
 		g.If(b.KeepBytes > 0, fact("Keeps of each stream", g.Text(size(b.KeepBytes)))),
 		g.If(b.TTL > 0, fact("New streams expire", g.Text(duration(b.TTL)+" after the last use"))),
 		g.If(b.PublicRead, fact("Readers", g.Text("everybody"))),
 	)
+}
+
+func streamCount(n int64) string {
+	if n == 1 {
+		return "1 stream"
+	}
+	return number(n) + " streams"
 }
 
 // limited formats a value, and its limit if there is one.

@@ -85,15 +85,20 @@ func (c *Console) ask(r *http.Request, method, path string, query url.Values) *a
 
 // send is ask with headers.
 func (c *Console) send(r *http.Request, method, path string, query url.Values, header http.Header) *answer {
+	a := &answer{status: http.StatusOK, header: make(http.Header)}
+	c.Streams.ServeHTTP(a, request(r, method, path, query, header))
+	return a
+}
+
+// request returns a request for the public protocol, with the credential of r.
+func request(r *http.Request, method, path string, query url.Values, header http.Header) *http.Request {
 	asked, _ := http.NewRequestWithContext(r.Context(), method, path+"?"+query.Encode(), http.NoBody) // the path is encoded
 	asked.RequestURI, asked.Host, asked.RemoteAddr, asked.TLS = asked.URL.RequestURI(), r.Host, r.RemoteAddr, r.TLS
 	maps.Copy(asked.Header, header)
 	if credential := r.Header["Authorization"]; credential != nil {
 		asked.Header["Authorization"] = credential
 	}
-	a := &answer{status: http.StatusOK, header: make(http.Header)}
-	c.Streams.ServeHTTP(a, asked)
-	return a
+	return asked
 }
 
 // Header implements http.ResponseWriter.

@@ -24,6 +24,7 @@ type streamInfo struct {
 	expires                 string // "" for never
 	numbered                bool   // its messages have numbers
 	messages, covered       int64  // retained messages; bytes before its snapshot
+	fork                    g.Node // facts about its source; nil if none is known
 }
 
 func (d *streamInfo) json() bool {
@@ -56,6 +57,10 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	a := c.ask(r, http.MethodHead, path, nil)
+	if a.status == http.StatusGone {
+		c.renderDeleted(w, r, s.bucket, name)
+		return
+	}
 	if a.status != http.StatusOK {
 		c.renderStreamError(w, r, name, path, a)
 		return
@@ -71,6 +76,7 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 	} else if at, err := time.Parse(time.RFC3339, a.header.Get("Stream-Expires-At")); err == nil {
 		d.expires = "in " + duration(max(at.Unix()-c.Now().Unix(), 0)) + ", at " + at.UTC().Format(time.DateTime) + " UTC"
 	}
+	d.fork = c.forkFacts(r, d, a.header)
 	d.title = c.title(r, s.bucket, name)
 	c.render(w, r, http.StatusOK, name, h.Div(h.Class("stream"), d.heading(), d.log(r.URL.Query().Get("from") == "start"), d.appendBox()))
 }
@@ -97,6 +103,7 @@ func (d *streamInfo) heading() g.Node {
 			g.If(d.covered > 0, fact("Snapshot", g.Text("of the first "+size(d.covered)))),
 			fact("State", h.Span(h.ID("state"), g.Text(state(d.closed)))),
 			g.If(d.expires != "", fact("Expires", g.Text(d.expires))),
+			d.fork,
 		),
 		h.Details(h.Summary(g.Text("Read it from a shell")), command("curl -N '"+d.url+"?offset=-1&live=sse'")),
 		d.actions(),

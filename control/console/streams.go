@@ -62,6 +62,7 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 		list = notice("No streams outside buckets", h.P(g.Text("Each bucket lists its own. "), h.A(h.Href(Root+"buckets"), g.Text("Show the buckets"))))
 	case refused == nil:
 		c.addTitles(r, s.bucket, found.Streams)
+		c.addStored(r, s, found.Streams)
 		list = results(s, found, c.Now(), c.URL(r))
 	case refused.status == http.StatusForbidden:
 		list, status = notice("You may not see all of these streams", h.P(g.Text("Search for the beginning of names that you may see."))), refused.status
@@ -74,6 +75,7 @@ func (c *Console) streams(w http.ResponseWriter, r *http.Request) {
 		c.bucketFacts(r, s.bucket),
 		h.Section(h.ID("results"), h.Aria("label", "Streams"), list),
 		createBox(s),
+		c.deletedStreams(r, s),
 		c.subscriptions(r, s),
 	)
 }
@@ -108,6 +110,10 @@ func (s search) emptyNotice(thing string, first ...g.Node) g.Node {
 	return notice("No "+thing+"s yet", first...)
 }
 
+// minExtra is how many more bytes than its size a stream must store for the list to mention them.
+// Fewer are often an append between the two listings.
+const minExtra = 10_000
+
 func table(bucket string, streams []listedStream, now time.Time) g.Node {
 	return h.Div(h.Class("scroll"), h.Table(
 		h.THead(h.Tr(h.Th(h.Scope("col"), g.Text("Name")), h.Th(h.Scope("col"), h.Class("wide"), g.Text("Type")),
@@ -117,7 +123,8 @@ func table(bucket string, streams []listedStream, now time.Time) g.Node {
 				h.Th(h.Scope("row"), h.A(h.Href(streamLink(bucket, s.Name)), g.Text(s.Name)), g.If(s.Status == "Closed", badge("closed")),
 					g.If(s.title != "", g.El("bdi", h.Class("muted title"), g.Text(s.title)))),
 				h.Td(h.Class("wide muted"), g.Text(s.ContentType)),
-				h.Td(h.Class("number"), g.Text(size(s.Size))),
+				h.Td(h.Class("number"), g.Text(size(s.Size)),
+					g.If(s.stored >= s.Size+minExtra, h.Span(h.Class("muted stored"), g.Text(size(s.stored)+" stored")))),
 				h.Td(h.Class("wide number muted"), ago(s.created(), now)),
 			)
 		})),
@@ -160,17 +167,22 @@ type listedStream struct {
 	Size        int64  `json:"size"` // in bytes
 	CreatedMS   int64  `json:"created_at_ms"`
 	title       string
+	stored      int64 // with its snapshot, its fold and what forks keep of it; 0 if unknown
 }
 
 func (l *listedStream) created() time.Time { return time.UnixMilli(l.CreatedMS) }
 
+// listingPath returns the path of a bucket's listing in the public protocol.
+func listingPath(bucket string) string {
+	if bucket == builtIn {
+		return "/v1/stream/__ds/streams"
+	}
+	return "/" + bucket + "/streams"
+}
+
 // list returns a page of a bucket's streams, or the error response.
 func (c *Console) list(r *http.Request, s search) (found listing, refused *answer) {
-	path := "/" + s.bucket + "/streams"
-	if s.bucket == builtIn {
-		path = "/v1/stream/__ds/streams"
-	}
-	a := c.ask(r, http.MethodGet, path, url.Values{"prefix": {s.prefix}, "after": {s.after}, "limit": {strconv.Itoa(perPage)}})
+	a := c.ask(r, http.MethodGet, listingPath(s.bucket), url.Values{"prefix": {s.prefix}, "after": {s.after}, "limit": {strconv.Itoa(perPage)}})
 	if a.status != http.StatusOK || json.Unmarshal(a.body.Bytes(), &found) != nil {
 		return found, a
 	}
