@@ -29,6 +29,17 @@ export interface ListedStream {
   attrs?: Attrs;
 }
 
+/** A deleted or expired stream that forks still read. It keeps its name, and counts toward the bucket's usage. */
+export interface DeletedStream {
+  name: string;
+  contentType: string;
+  /** The bytes that count. */
+  size: number;
+  forkCount: number;
+  /** The names of those of the first 100 forks that the client may read. They may be deleted too. */
+  forks: string[];
+}
+
 export interface ListOptions extends Cancel {
   /** Include each stream's attributes. With a server of release 0.3 this takes a request for each stream, and `watch` misses their changes. */
   attrs?: boolean;
@@ -66,6 +77,8 @@ interface Entry {
   last_write_at_ms?: number;
   identity?: string;
   attrs?: Attrs;
+  fork_count?: number;
+  forks?: string[];
 }
 
 /** The answer to one operation of a transaction. */
@@ -123,10 +136,26 @@ export class Bucket {
   }
 
   async *#list(prefix: string, options: ListOptions): AsyncGenerator<ListedStream> {
+    for await (const entry of this.#entries(listQuery(prefix, options), options.signal)) yield await this.#listed(entry, options);
+  }
+
+  /** Lists the deleted or expired streams that forks still read, if the client may read them. A server before release 0.8 cannot. */
+  listDeleted(prefix = "", { signal }: Cancel = {}): AsyncGenerator<DeletedStream> {
+    return interruptible(signal, (stop) => this.#listDeleted(prefix, stop));
+  }
+
+  async *#listDeleted(prefix: string, signal: AbortSignal): AsyncGenerator<DeletedStream> {
+    for await (const e of this.#entries({ prefix, deleted: "true" }, signal)) {
+      if (e.status !== "deleted") throw new Error("listing deleted streams needs a server of release 0.8");
+      yield { name: e.stream_id, contentType: e.content_type, size: e.size, forkCount: e.fork_count ?? 0, forks: e.forks ?? [] };
+    }
+  }
+
+  async *#entries(query: Record<string, string>, signal?: AbortSignal): AsyncGenerator<Entry> {
     for (let after = "", more = true; more; ) {
-      const response = await this.#connection.request(withQuery(this.#urls.listing, { ...listQuery(prefix, options), after }), { signal: options.signal, proof: isListing });
+      const response = await this.#connection.request(withQuery(this.#urls.listing, { ...query, after }), { signal, proof: isListing });
       const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean };
-      for (const entry of page.streams) yield await this.#listed(entry, options);
+      yield* page.streams;
       [after, more] = [page.next_cursor ?? "", page.has_more];
     }
   }

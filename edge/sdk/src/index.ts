@@ -1,6 +1,6 @@
 export type { Producer } from "./appender.js";
 export { Bucket } from "./bucket.js";
-export type { BucketSettings, Change, ListedStream, ListOptions, Operation } from "./bucket.js";
+export type { BucketSettings, Change, DeletedStream, ListedStream, ListOptions, Operation } from "./bucket.js";
 export type { Cancel, ConnectionOptions } from "./connection.js";
 export { UnknownOutcomeError, UrsulaError } from "./errors.js";
 export { indexedDbStorage } from "./indexeddb.js";
@@ -11,7 +11,7 @@ export { signToken, signUrl } from "./sign.js";
 export type { Permission } from "./sign.js";
 export type { Pending, Storage, Stored } from "./storage.js";
 export { Stream } from "./stream.js";
-export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, Head, Origin, Snapshot } from "./stream.js";
+export type { AppendOptions, Appended, Attrs, CreateOptions, DocumentEvent, ForkOptions, Head, Origin, Snapshot } from "./stream.js";
 export type { SubscribedStream } from "./subscription.js";
 export type { WebhookNotification } from "./webhook.js";
 export type { Work, Working, WorkOptions } from "./worker/options.js";

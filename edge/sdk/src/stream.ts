@@ -10,7 +10,7 @@ import { Handle, type HandleOptions } from "./handle.js";
 import { type Batch, readBatch, streamBatches } from "./live.js";
 import { binary, isJson, json } from "./media.js";
 import { isCreated, statusIs } from "./proofs.js";
-import { extensionUrl, locate, type Place, withQuery } from "./urls.js";
+import { extensionUrl, locate, type Place, splitAtServer, withQuery } from "./urls.js";
 import { Scope } from "./wait.js";
 
 /** An application's state after all messages before an offset. */
@@ -50,6 +50,18 @@ export interface CreateOptions {
   identity?: string;
 }
 
+/** Without `offset` or `record`, the fork point is the source's tail. */
+export interface ForkOptions {
+  /** An offset that the source has returned. */
+  offset?: string;
+  /** The fork inherits the messages 0 to `record - 1` of a JSON stream, so its next message has this number. */
+  record?: number;
+  /** The source's are not inherited. */
+  attrs?: Attrs;
+  /** By default, the fork has the source's TTL or time of expiry. */
+  ttlSeconds?: number;
+}
+
 export interface Head extends Origin {
   contentType: string;
   /** The tail. */
@@ -62,6 +74,17 @@ export interface Head extends Origin {
   retainedOffset?: string;
   /** Where the fold of a State stream ends. */
   compactedOffset?: string;
+  /** The number of the first message that a JSON stream retains. */
+  firstRecord?: number;
+  /** The number that the next message of a JSON stream will get. */
+  nextRecord?: number;
+  /** The SHA-256 of the bytes from `digestStart` to the tail, as `sha-256=:BASE64:`. */
+  digest?: string;
+  digestStart?: string;
+  /** The URL path of a fork's source, if the client may read that. A server before release 0.8 does not report it. */
+  forkedFrom?: string;
+  /** With `forkedFrom`: the offset of the source at which the fork diverges. */
+  forkOffset?: string;
 }
 
 export interface AppendOptions {
@@ -88,6 +111,8 @@ export interface Appended {
 type Bootstrap<T> = Batch<T> & Origin & { snapshot?: Snapshot; parts: Uint8Array[]; truncated: boolean; retainedOffset?: string };
 
 const originOf = ({ headers }: Response): Origin => ({ identity: headers.get("Stream-Identity") ?? undefined, createdAt: headers.get("Stream-Created-At") ?? undefined });
+
+const numberIn = ({ headers }: Response, name: string): number | undefined => (headers.has(name) ? Number(headers.get(name)) : undefined);
 
 /** @internal Reports whether an offset is the one before a stream's first byte. */
 export const isStart = (offset: string): boolean => /^0+_/.test(offset);
@@ -152,6 +177,44 @@ export class Stream<T = unknown> {
     if (identity !== undefined && originOf(response).identity !== identity) throw new Error("the server has ignored the identity: it needs release 0.4");
   }
 
+  /**
+   * Creates `target` as a fork of this stream, and returns it. The target's credential must also permit reading this stream.
+   * The call can be repeated. If the target exists, but is not such a fork, the error has status 409.
+   */
+  async fork<F extends Stream>(target: F, { offset, record, attrs, ttlSeconds, signal }: ForkOptions & Cancel = {}): Promise<F> {
+    if (!(#connection in Object(target))) throw new TypeError("the target of a fork is a Stream, such as bucket.stream(name)");
+    if (offset !== undefined && record !== undefined) throw new TypeError("offset and record exclude each other");
+    if (record !== undefined && (!Number.isSafeInteger(record) || record < 0)) throw new TypeError("record is the number of a message, from 0");
+    const { server, path } = splitAtServer(this.place, this.client.bucket);
+    if (server !== splitAtServer(target.place, target.client.bucket).server) throw new TypeError("a fork is on the server of its source");
+    const at = record === undefined ? undefined : await this.#before(record, signal).catch(async (error: unknown) => {
+      // If the fork exists, it has the source's numbers and offsets, and the server can confirm it.
+      if (hasStatus(error, 404, 410)) return target.#before(record, signal).catch(() => { signal?.throwIfAborted(); throw error; });
+      throw error;
+    });
+    // Every stream accepts the first offset, so only the type refuses a replacement of the source that has no numbers.
+    const headers = headersOf({
+      "Stream-Forked-From": path, "Stream-Fork-Offset": at?.offset ?? offset, "Content-Type": at?.contentType,
+      "Stream-Attrs": attrs && asciiJson(attrs), "Stream-TTL": ttlSeconds,
+    });
+    const response = await target.#connection.request(target.url, { method: "PUT", headers, signal, proof: isCreated });
+    // An offset of release 0.1 names no incarnation, so a replacement takes it for its first.
+    if ((numberIn(response, "Stream-Record-Next") ?? Infinity) < (record ?? 0)) throw new Error("the source was replaced, and the fork lacks its messages: delete it");
+    return target;
+  }
+
+  /** Returns the offset at which a message begins or will begin. */
+  async #before(record: number, signal?: AbortSignal): Promise<{ offset: string; contentType: string }> {
+    const { contentType, firstRecord, retainedOffset } = await this.head({ signal });
+    if (record === firstRecord && retainedOffset !== undefined) return { offset: retainedOffset, contentType };
+    const response = await this.#connection.request(withQuery(this.url, { record: String(Math.max(record - 1, 0)), max_records: "1" }), { signal });
+    await response.arrayBuffer();
+    const next = header(response, "Stream-Record-Next");
+    // A read at the tail is empty. The server refuses only later ones, and all get the same error.
+    if (Number(next) !== record) throw new UrsulaError(400, "record-beyond-tail", `the stream has only ${next} messages`, response.headers);
+    return { offset: header(response, "Stream-Next-Offset"), contentType };
+  }
+
   async attrs({ signal }: Cancel = {}): Promise<Attrs> {
     return (await this.#connection.request(extensionUrl(this.place, "attrs"), { signal, proof: ({ headers }) => headers.has("ETag") && isJson(headers.get("Content-Type") ?? "") })).json() as Promise<Attrs>;
   }
@@ -190,6 +253,12 @@ export class Stream<T = unknown> {
       snapshotDigest: response.headers.get("Stream-Snapshot-Digest") ?? undefined,
       retainedOffset: response.headers.get("Stream-Retained-Offset") ?? undefined,
       compactedOffset: response.headers.get("Stream-Compacted-Offset") ?? undefined,
+      firstRecord: numberIn(response, "Stream-Record-First"),
+      nextRecord: numberIn(response, "Stream-Record-Next"),
+      digest: response.headers.get("Stream-Digest") ?? undefined,
+      digestStart: response.headers.get("Stream-Digest-Start") ?? undefined,
+      forkedFrom: response.headers.get("Stream-Forked-From") ?? undefined,
+      forkOffset: response.headers.get("Stream-Fork-Offset") ?? undefined,
       ...originOf(response),
     };
   }

@@ -72,6 +72,13 @@ export function locate(url: URL, bucket?: BucketUrls): Place {
   return { url: href, list: name.length === 1 || name.length === 2 ? { url: bucket?.listing ?? `${origin}/${first}/streams`, name: name.join("/") } : undefined };
 }
 
+/** Splits a stream's URL into that of its server, which may include the path of a proxy, and the path that the server knows. */
+export function splitAtServer(stream: Place, bucket?: BucketUrls): { server: string; path: string } {
+  const { origin, pathname } = new URL(stream.url);
+  const start = bucket ? new URL(`${bucket.server}/`).pathname.length - 1 : (root.exec(pathname)?.index ?? 0);
+  return { server: origin + pathname.slice(0, start), path: pathname.slice(start) };
+}
+
 export function withQuery(url: string, query: Record<string, string>): URL {
   const result = new URL(url);
   for (const [name, value] of Object.entries(query)) result.searchParams.set(name, value);
