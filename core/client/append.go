@@ -65,17 +65,19 @@ func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err er
 		return "", fmt.Errorf("an earlier append is unsettled: %w", p.unsettled)
 	}
 	r, err := p.stream.AppendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
-	p.recordOutcome(err)
+	p.recordOutcome(err, r.Retried)
 	return r.Next, err
 }
 
 // recordOutcome advances the sequence number after a success, and disables the producer after an unknown outcome.
-func (p *Producer) recordOutcome(err error) {
+func (p *Producer) recordOutcome(err error, retried bool) {
 	var refused *Error
 	switch {
 	case err == nil:
 		p.seq++
 	case !errors.As(err, &refused) || refused.temporary() || refused.Status == http.StatusSeeOther: // a 303 may follow a write
+		p.unsettled = err
+	case retried && refused.Code == codeBucketFull: // the earlier attempt may have filled it
 		p.unsettled = err
 	}
 }

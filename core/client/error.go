@@ -87,11 +87,17 @@ func (e *Error) Is(target error) bool {
 	return false
 }
 
-// temporary says whether the same request may succeed later.
+// codeBucketFull has the status 429, but lasts until somebody makes room.
+const codeBucketFull = "bucket-full"
+
+// temporary says whether the same request may succeed a moment later. All clients agree on this, by the cases in
+// integration/client/testdata/refusals.json.
 func (e *Error) temporary() bool {
 	switch e.Status {
-	case http.StatusRequestTimeout, http.StatusTooManyRequests:
+	case http.StatusRequestTimeout:
 		return true
+	case http.StatusTooManyRequests:
+		return e.Code != codeBucketFull
 	case http.StatusNotImplemented:
 		return false
 	}

@@ -162,7 +162,7 @@ func (s *Stream) events(ctx context.Context, newRequest func() request, take fun
 	attempts := s.retries()
 	for {
 		err := s.eventsOnce(ctx, newRequest(), func(e event) error {
-			attempts.Reset()
+			attempts.worked()
 			return take(e)
 		})
 		if errors.Is(err, errEnd) {

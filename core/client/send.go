@@ -2,19 +2,15 @@ package client
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
-	"ursula/core/base/backoff"
 	"ursula/core/base/redirect"
 )
 
@@ -149,97 +145,6 @@ func (s *Stream) doJSONWithHeader(ctx context.Context, r request, body []byte, a
 		return nil
 	})
 	return header, err
-}
-
-// Retry is the policy for retrying temporary failures.
-type Retry struct {
-	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative number retries until the context ends.
-	Attempts int
-	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10 s. Pauses have 20% jitter, so that
-	// clients do not all retry at once. A longer Retry-After takes precedence.
-	First, Max time.Duration
-	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. It may be called concurrently.
-	OnFailure func(error)
-}
-
-func (r Retry) orDefault() Retry {
-	if r.Attempts == 0 {
-		r.Attempts = 8
-	}
-	r.First, r.Max = cmp.Or(r.First, 100*time.Millisecond), cmp.Or(r.Max, 10*time.Second)
-	return r
-}
-
-// retries is the backoff state of one operation.
-type retries struct {
-	backoff.Backoff
-	stream *Stream
-}
-
-func (s *Stream) retries() retries {
-	return retries{backoff.Backoff{Schedule: backoff.Schedule{First: s.retry.First, Longest: s.retry.Max}}, s}
-}
-
-// failed sleeps before the next attempt. It returns an error instead if ctx is done, err is permanent, or the attempts are used up.
-func (r *retries) failed(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	next, most := r.Next(), r.stream.retry.Attempts
-	if !temporary(err) || (most > 0 && r.Failures >= most) {
-		return err
-	}
-	if notify := r.stream.retry.OnFailure; notify != nil && r.Failures == 1 {
-		notify(err)
-	}
-	return r.stream.pause(ctx, max(requestedDelay(err), next))
-}
-
-// temporary reports whether a retry may succeed. Unknown errors count as broken connections.
-func temporary(err error) bool {
-	var refused *Error
-	if errors.As(err, &refused) {
-		return refused.temporary()
-	}
-	if errors.Is(err, ErrUnconfirmed) {
-		return true
-	}
-	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge)
-}
-
-// requestedDelay returns the pause that the server asked for.
-func requestedDelay(err error) time.Duration {
-	var refused *Error
-	if errors.As(err, &refused) {
-		return refused.RetryAfter
-	}
-	return 0
-}
-
-// withRetries calls try until it succeeds or must not be repeated.
-func (s *Stream) withRetries(ctx context.Context, try func() error) error {
-	attempts := s.retries()
-	for {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		if err := attempts.failed(ctx, err); err != nil {
-			return err
-		}
-	}
-}
-
-// pause waits for d or for the end of ctx.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
 }
 
 // Headers of the protocol, in canonical form.

@@ -97,7 +97,7 @@ func (f *liveReader) deliver(b Batch, cursor string, response http.Header) error
 	if err := checkNotRewound(f.at, b.Next); err != nil {
 		return err
 	}
-	f.retries.Reset()
+	f.retries.worked()
 	f.at, f.cursor = b.Next, cursor
 	if !f.yield(b) || b.Closed {
 		return errEnd

@@ -1,0 +1,127 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"regexp"
+	"time"
+
+	"ursula/core/base/backoff"
+)
+
+// Retry is the policy for retrying temporary failures.
+type Retry struct {
+	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative number retries until the context ends.
+	Attempts int
+	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10 s. Pauses have 20% jitter, so that
+	// clients do not all retry at once. A longer Retry-After takes precedence.
+	First, Max time.Duration
+	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. It may be called concurrently.
+	// Without it, such failures cause one warning in slog's default logger, unless a live read reconnects at its first attempt.
+	OnFailure func(error)
+}
+
+func (r Retry) orDefault() Retry {
+	if r.Attempts == 0 {
+		r.Attempts = 8
+	}
+	r.First, r.Max = cmp.Or(r.First, 100*time.Millisecond), cmp.Or(r.Max, 10*time.Second)
+	return r
+}
+
+// retries is the backoff state of one operation.
+type retries struct {
+	backoff.Backoff
+	stream *Stream
+	live   bool // the operation has had a success, and goes on
+}
+
+func (s *Stream) retries() retries {
+	return retries{Backoff: backoff.Backoff{Schedule: backoff.Schedule{First: s.retry.First, Longest: s.retry.Max}}, stream: s}
+}
+
+// worked notes a success of a live read.
+func (r *retries) worked() {
+	r.Reset()
+	r.live = true
+}
+
+// failed sleeps before the next attempt. It returns an error instead if ctx is done, err is permanent, or the attempts are used up.
+func (r *retries) failed(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	next, most := r.Next(), r.stream.retry.Attempts
+	if !temporary(err) || (most > 0 && r.Failures >= most) {
+		return err
+	}
+	r.report(ctx, err)
+	return r.stream.pause(ctx, max(requestedDelay(err), next))
+}
+
+// report tells the application once why consecutive attempts fail. Live connections break routinely, so that alone is not logged.
+func (r *retries) report(ctx context.Context, err error) {
+	switch notify := r.stream.retry.OnFailure; {
+	case notify != nil:
+		if r.Failures == 1 {
+			notify(err)
+		}
+	case r.live && r.Failures == 2, !r.live && r.Failures == 1:
+		slog.WarnContext(ctx, "ursula: retrying after a failure; to handle this yourself, set Retry.OnFailure",
+			"url", withoutSecrets(r.stream.URL()), "error", withoutSecrets(err.Error()))
+	}
+}
+
+// secrets matches the user and the query of a URL, and tokens. An error of Options.Renew or of a redirect may have them.
+var secrets = regexp.MustCompile(`(://)[^\s/]*@|\?[^\s"]+|(token=|Bearer )[^\s"]+`)
+
+func withoutSecrets(text string) string { return secrets.ReplaceAllString(text, "$1$2") }
+
+// temporary reports whether a retry may succeed. Unknown errors count as broken connections.
+func temporary(err error) bool {
+	var refused *Error
+	if errors.As(err, &refused) {
+		return refused.temporary()
+	}
+	if errors.Is(err, ErrUnconfirmed) {
+		return true
+	}
+	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge)
+}
+
+// requestedDelay returns the pause that the server asked for.
+func requestedDelay(err error) time.Duration {
+	var refused *Error
+	if errors.As(err, &refused) {
+		return refused.RetryAfter
+	}
+	return 0
+}
+
+// withRetries calls try until it succeeds or must not be repeated.
+func (s *Stream) withRetries(ctx context.Context, try func() error) error {
+	attempts := s.retries()
+	for {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		if err := attempts.failed(ctx, err); err != nil {
+			return err
+		}
+	}
+}
+
+// pause waits for d or for the end of ctx.
+func pause(ctx context.Context, d time.Duration) error {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-timer.C:
+		return nil
+	}
+}

@@ -1,0 +1,158 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"testing"
+	"time"
+)
+
+// refusalCase is a row of the table that all clients are tested against.
+type refusalCase struct {
+	Name, Code string
+	Status     int
+	Lasting    bool
+}
+
+func refusalTable(t *testing.T) (table struct{ Answers, Transport []refusalCase }) {
+	text, err := os.ReadFile("../../integration/client/testdata/refusals.json")
+	if err == nil {
+		err = json.Unmarshal(text, &table)
+	}
+	if err != nil || len(table.Answers) == 0 || len(table.Transport) == 0 {
+		t.Fatalf("the table has %d answers and %d transport failures: %v", len(table.Answers), len(table.Transport), err)
+	}
+	return table
+}
+
+func (c refusalCase) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	kind, body := "text/html", "<h1>Sorry</h1>"
+	if c.Code != "" {
+		kind, body = "application/problem+json", fmt.Sprintf(`{"type":"urn:ursula:problem:%s","code":%[1]q,"status":%d}`, c.Code, c.Status)
+	}
+	w.Header().Set("Content-Type", kind)
+	w.WriteHeader(c.Status)
+	_, _ = w.Write([]byte(body))
+}
+
+// checkCase requires that calls make one attempt if the case is lasting, and otherwise all three, with the cause for the hook.
+func checkCase(t *testing.T, c refusalCase, url string, transport http.RoundTripper) {
+	t.Helper()
+	for name, call := range map[string]func(*Stream) error{
+		"create": func(s *Stream) error { _, _, err := s.Create(t.Context(), CreateOptions{}); return err },
+		"append": func(s *Stream) error {
+			_, err := s.Producer("p", 0, "text/plain").Append(t.Context(), []byte("a"))
+			return err
+		},
+	} {
+		var causes []error
+		s, err := Open(url, Options{HTTP: &http.Client{Transport: transport}, Retry: Retry{Attempts: 3, OnFailure: func(err error) { causes = append(causes, err) }}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		retries := 0
+		s.pause = func(context.Context, time.Duration) error { retries++; return nil }
+		err = call(s)
+		if err == nil || c.Lasting && retries+len(causes) > 0 || !c.Lasting && (retries != 2 || len(causes) != 1) {
+			t.Errorf("%s, %s: %v after %d retries, and the hook got %v", c.Name, name, err, retries, causes)
+		}
+		for _, err := range append(causes, err) {
+			if refused, ok := errors.AsType[*Error](err); ok != (c.Status != 0) || ok && (refused.Status != c.Status || refused.Code != c.Code) {
+				t.Errorf("%s, %s: got %v", c.Name, name, err)
+			}
+		}
+	}
+}
+
+func TestOnlyTheLastingAnswersOfTheTableEndACall(t *testing.T) {
+	for _, c := range refusalTable(t).Answers {
+		server := httptest.NewServer(c)
+		checkCase(t, c, server.URL, server.Client().Transport)
+		server.Close()
+	}
+}
+
+func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
+	for _, c := range refusalTable(t).Transport {
+		transport := &http.Transport{DisableKeepAlives: true}
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch c.Name {
+			case "timeout":
+				_, _ = new(bytes.Buffer).ReadFrom(r.Body) // only then does the server notice that the client has left
+				<-r.Context().Done()
+			case "body-cut":
+				w.Header().Set(headerNext, "1")
+				w.Header().Set(headerProducerSeq, "0")
+				w.Header().Set("Content-Length", "10")
+				w.(http.Flusher).Flush()
+			}
+			panic(http.ErrAbortHandler)
+		}))
+		server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+		switch c.Name {
+		case "untrusted-certificate":
+			server.StartTLS()
+		case "connection-refused":
+			server.Start()
+			server.Close()
+		case "timeout":
+			transport.ResponseHeaderTimeout = time.Millisecond
+			fallthrough
+		case "connection-reset", "body-cut":
+			server.Start()
+		default:
+			t.Fatalf("no server for %s", c.Name)
+		}
+		checkCase(t, c, server.URL, transport)
+		server.Close()
+	}
+}
+
+func TestAFullBucketLeavesAProducerUsableUnlessAnAttemptMayBeStored(t *testing.T) {
+	full, unavailable := refusalCase{Status: 429, Code: "bucket-full"}, refusalCase{Status: 503}
+	for usable, answers := range map[bool][]http.Handler{true: {full}, false: {unavailable, full}} {
+		p := serve(t, &fake{mediaType: "text/plain", refuse: answers, lastSeq: -1}).Producer("p", 0, "text/plain")
+		if _, err := p.Append(t.Context(), []byte("a")); err == nil {
+			t.Fatal("the append has succeeded")
+		}
+		if _, err := p.Append(t.Context(), []byte("b")); (err == nil) != usable {
+			t.Errorf("after %v: %v", answers, err)
+		}
+	}
+}
+
+func TestRetriesWithoutAHookWarnOnce(t *testing.T) {
+	var logged bytes.Buffer
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // slog's default handler writes there
+	s, cause := serve(t, &fake{}), errors.New(`Get "https://me:SECRET@a.test/s?sig=SECRET": no route; Bearer SECRET`)
+	attempts := s.retries()
+	fail := func(times, warnings int) {
+		t.Helper()
+		for range times {
+			if err := attempts.failed(t.Context(), cause); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if text := logged.String(); strings.Count(text, "no route") != warnings || strings.Contains(text, "SECRET") {
+			t.Fatalf("want %d warnings without secrets: %s", warnings, text)
+		}
+	}
+	fail(1, 1)
+	fail(4, 1)
+	attempts.worked()
+	fail(1, 1) // a live read's connection has broken
+	fail(4, 2)
+	s.retry.OnFailure = func(error) {}
+	attempts.worked()
+	fail(4, 2)
+}
