@@ -68,6 +68,9 @@ func (j *Job) watch(ctx context.Context) {
 		if !isTemporary(err) && !hasStatus(err, http.StatusUnauthorized, http.StatusForbidden) {
 			return
 		}
+		if retry.Failures == 0 && ctx.Err() == nil {
+			j.summary.printf("%v; listing the source in each pass until it can be watched again", err)
+		}
 	}
 }
 

@@ -94,7 +94,8 @@ func isInvalidated(err error) bool {
 		refusalOf(err).Op == "read" && hasStatus(err, http.StatusBadRequest)
 }
 
-// isTemporary reports whether an error may clear by itself.
+// isTemporary reports whether an error may clear by itself. Unlike one request, a job outlasts a full bucket: it reports the failure,
+// and the next pass tries again.
 func isTemporary(err error) bool {
 	if status := refusalOf(err).Status; status != 0 {
 		return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= 500 && status != http.StatusNotImplemented

@@ -24,8 +24,9 @@ import (
 
 // buckets has the bucket commands. They use the public port, because the access policy governs buckets, not the admin secret.
 type buckets struct {
-	server string
-	ctl    *connection
+	server   string
+	ctl      *connection
+	messages func() io.Writer
 }
 
 func newBucket(c *connection) *cobra.Command {
@@ -40,12 +41,14 @@ func newBucket(c *connection) *cobra.Command {
   ursula ctl bucket set docs max_bytes=10GB keep_days=30 ttl_seconds=12h max_streams=null
   ursula ctl bucket purge docs`,
 	}, b.create(), b.list(), b.usage(), b.set(), b.purge())
+	b.messages = group.ErrOrStderr
 	group.PersistentFlags().StringVar(&b.server, "server", "http://"+config.Default().Listen, "`URL` of a server")
 	return group
 }
 
 func (b *buckets) open(attempts int) (*client.Buckets, error) {
-	c, err := client.OpenBuckets(b.server, client.Options{Retry: client.Retry{Attempts: attempts}, Token: b.ctl.context.TokenFor(b.server)})
+	retry := client.Retry{Attempts: attempts, OnFailure: func(err error) { fmt.Fprintf(b.messages(), "ursula: %v; trying again\n", err) }}
+	c, err := client.OpenBuckets(b.server, client.Options{Retry: retry, Token: b.ctl.context.TokenFor(b.server)})
 	return c, usage.Wrap(err)
 }
 
