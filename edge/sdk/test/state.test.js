@@ -46,6 +46,11 @@ test("after retention has trimmed up to the fold, open and follow still give eve
   for (const batches of [opened, listed]) assert.deepEqual(rowsOf(batches), { old: 0, busy: 2, new: 9 });
   assert.deepEqual([opened[0].reset, opened[0].truncated], [true, false]);
   assert.ok((await stream.head()).compactedOffset > start);
+  await assert.rejects(stream.fork(bucket.stream("fork"), { record: 0 }), { status: 410, code: "record-gone" });
+  const fork = await stream.fork(bucket.stream("fork"), { record: (await stream.head()).nextRecord });
+  const inherited = collect(t, (cancel) => fork.open(cancel));
+  await until(() => inherited.at(-1)?.upToDate);
+  assert.deepEqual(rowsOf(inherited), { old: 0, busy: 2, new: 9 });
   for (const compacted of [false, true]) assert.deepEqual((await openFirst(bucket, { compacted }, true)).reads, ["?offset=-1"]);
 });
 
