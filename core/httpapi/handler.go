@@ -78,7 +78,7 @@ func New(opts Options) *Handler {
 		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
 	}
 	h.reads = &readHandler{
-		auth: auth, reader: o.Reader, present: o.Present, locator: locator, pages: pages, pageBytes: o.PageBytes,
+		auth: auth, elsewhere: h.forward, reader: o.Reader, present: o.Present, locator: locator, pages: pages, pageBytes: o.PageBytes,
 		cachings: cachings, advisor: advisor, ids: ids, liveSlots: fair.New(int64(o.LiveReaders)), lowMemory: o.Short,
 		polls: &longPoller{
 			reader: o.Reader, tails: o.Tails, isTail: o.IsTail, timeout: o.LongPoll,
@@ -166,11 +166,19 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer h.tracker.leave()
 	err := h.route(w, r)
 	if h.elsewhere != nil && errors.Is(err, store.ErrElsewhere) {
-		err = h.elsewhere(w, h.delegation.mark(r))
+		err = h.forward(w, r)
 	}
 	if err != nil {
 		h.errs.fail(w, r, err, stream.Result{})
 	}
+}
+
+// forward passes a request to another server. If it returns an error, it has written nothing.
+func (h *Handler) forward(w http.ResponseWriter, r *http.Request) error {
+	if h.elsewhere == nil {
+		return store.ErrElsewhere
+	}
+	return h.elsewhere(w, h.delegation.mark(r))
 }
 
 // route serves a request by its path. If it returns an error, it has written nothing.

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
+	"ursula/core/store"
 	"ursula/core/stream"
 )
 
@@ -11,6 +13,10 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	info, err := h.reader.Head(r.Context(), t.name)
 	if err != nil {
 		return err
+	}
+	showSource, undecided := h.showsSource(r, &info)
+	if errors.Is(undecided, store.ErrElsewhere) && h.elsewhere(w, r) == nil {
+		return nil
 	}
 	head := w.Header()
 	setContentType(head, info.ContentType)
@@ -25,7 +31,9 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	describeHistory(head, &info)
 	setSnapshot(head, &info)
 	describeFold(head, &info)
-	h.describeFork(head, r, t, &info)
+	if showSource {
+		describeFork(head, t, &info)
+	}
 	status, err := headStatus(w, r, &info)
 	if err == nil {
 		w.WriteHeader(status)
@@ -33,18 +41,19 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 	return err
 }
 
-// describeFork names the source of a fork and the fork point, if the client may read that source.
-// The response then depends on the client, so no cache may store it. If the policy cannot decide
-// now, the headers are left out, because the client may still read the fork itself.
-func (h *readHandler) describeFork(head http.Header, r *http.Request, t target, info *stream.Info) {
+// showsSource reports whether the stream is a fork whose source the client may read. An error means
+// that this server cannot tell. It must not fail the request, because the client may read the fork.
+func (h *readHandler) showsSource(r *http.Request, info *stream.Info) (bool, error) {
 	if info.Fork == nil {
-		return
+		return false, nil
 	}
-	source := info.Fork.Origin()
-	if readable, _ := h.auth.mayRead(r, source); !readable {
-		return
-	}
-	if path, ok := t.pathOf(source); ok {
+	return h.auth.mayRead(r, info.Fork.Origin())
+}
+
+// describeFork names the source of a fork and the fork point. Not every client may see them, so
+// no cache may store the response.
+func describeFork(head http.Header, t target, info *stream.Info) {
+	if path, ok := t.pathOf(info.Fork.Origin()); ok {
 		head[hForkedFrom] = []string{path}
 		head[hForkOffset] = []string{info.Written(info.Fork.At).String()} // inherited bytes keep their offsets
 	}

@@ -30,6 +30,8 @@ type readHandler struct {
 	advisor   *resumeAdvisor
 	ids       identities
 
+	elsewhere func(http.ResponseWriter, *http.Request) error // Handler.forward
+
 	liveSlots *fair.Budget
 	lowMemory func() bool // Options.Short
 	polls     *longPoller

@@ -235,6 +235,7 @@ func checkAccounts(t *rapid.T, m *Machine) {
 		t.Fatalf("the built-in bucket has %d bytes, and its account says %d", stored, got)
 	}
 	checkTotals(t, m)
+	checkCharges(t, m)
 	if want := m.countOverheads(); !maps.Equal(m.local.overheads, want) {
 		t.Fatalf("overheads are %+v, want %+v", m.local.overheads, want)
 	}
