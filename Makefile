@@ -28,6 +28,7 @@ RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-stream
 PYTHON_DIR := integration/client/python_modules
 PYTHON_LINT_DIR := bin/python-lint
 PYTHON_RELAY_DIR := bin/python-relays
+PYTHON_BUILD_DIR := bin/python-build
 LONG_MODULES := integration/relays/long/node_modules
 
 # Packages below integration that start real processes, the slowest first.
@@ -123,18 +124,21 @@ example-job: build docs/examples/node_modules/.package-lock.json ## watch a job'
 example-text: build docs/examples/node_modules/.package-lock.json ## write with others in a Markdown editor, also offline
 	@docs/examples/run.sh text
 
-# Operators who deploy only servers need no Node.
+# Operators who deploy only servers need no Node or Python.
 NPM := $(shell command -v npm)
+HAS_PIP = python3 -c 'import pip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null
 
 .PHONY: dist
 dist: export SOURCE_DATE_EPOCH ?= $(shell bash infra/release/version.sh --time)
-dist: $(DIST_PROGRAMS) $(if $(NPM),sdk) ## build the files of a release in ./dist: programs, images, .deb, the Lambda function, the chart, the SDK, SBOMs, checksums
+dist: $(DIST_PROGRAMS) $(if $(NPM),sdk) ## build the files of a release in ./dist: programs, images, .deb, the Lambda function, the chart, the SDK, the wheel, SBOMs, checksums
 	rm -rf $(call quoted,$(DIST)) && mkdir -p $(call quoted,$(DIST))
 	$(if $(NPM),cp $(SDK_ARCHIVE) $(call quoted,$(DIST)),@echo 'warning: dist will lack the SDK, because npm is not on the PATH' >&2)
+	@if $(HAS_PIP); then $(MAKE) --no-print-directory wheel VERSION=$(VERSION) && cp bin/wheel/*.whl $(call quoted,$(DIST)); \
+	    else echo 'warning: dist will lack the Python package, because Python 3.11 with pip is not on the PATH' >&2; fi
 	go -C infra/release run . $(call absolute,$(DIST)) $(VERSION) $(foreach program,$(DIST_PROGRAMS),$(call absolute,$(program)))
 
 .PHONY: manifests
-manifests: ## copy the number of the release into the chart and the SDK, and regenerate ./package.json
+manifests: ## copy the number of the release into the chart, the SDK and the Python package, and regenerate ./package.json
 	node infra/release/manifests.mjs
 
 # Without the tag, the library of AWS adds a protocol of older runtimes: 7 MB.
@@ -235,7 +239,7 @@ test-monitoring: ## check dashboards and alert rules against the exported metric
 	go -C infra/monitoring test -count=1 ./... $(REPORT)
 
 .PHONY: test-dist
-test-dist: system-packages $(SDK)/dist/index.js ## build the files of a release twice, compare them, and install from them
+test-dist: system-packages python-modules $(SDK)/dist/index.js ## build the files of a release twice, compare them, and install from them
 	go test -vet=off -count=1 -timeout 30m ./integration/dist $(REPORT)
 
 TERRAFORM_TOOLS := PATH=$(call absolute,bin/terraform/cli/bin):$(call absolute,bin/terraform/tools/bin):"$$PATH"
@@ -419,6 +423,10 @@ sdk: $(SDK)/dist/index.js ## pack the TypeScript SDK into bin/
 	cd bin/sdk && npm pkg set version=$(VERSION) && mv "$$(npm pack --ignore-scripts --loglevel error)" $(call absolute,$(SDK_ARCHIVE))
 	rm -rf bin/sdk
 
+.PHONY: wheel
+wheel: $(PYTHON_BUILD_DIR)/.installed ## pack the Python package into bin/wheel/
+	PYTHONPATH=$(call absolute,$(PYTHON_BUILD_DIR)) infra/release/wheel.sh $(VERSION) bin/wheel
+
 $(SDK)/dist/index.js: $(wildcard $(SDK)/src/*.*ts $(SDK)/src/*/*.ts) $(SDK)/tsconfig.json $(SDK)/node_modules/.package-lock.json
 	cd $(SDK) && rm -rf dist && npm run --silent build
 
@@ -429,7 +437,7 @@ $(RUST_PEER):
 	cargo install --quiet --locked --root $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION) durable-streams@$(RUST_PEER_VERSION)
 
 .PHONY: python-modules
-python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed ## install the pinned Python packages
+python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed ## install the pinned Python packages
 
 $(PYTHON_DIR)/.installed: integration/client/requirements.txt
 	rm -rf $(PYTHON_DIR)
@@ -439,7 +447,8 @@ $(PYTHON_DIR)/.installed: integration/client/requirements.txt
 
 $(PYTHON_LINT_DIR)/.installed: integration/lint-requirements.txt
 $(PYTHON_RELAY_DIR)/.installed: integration/relays/requirements.txt
-$(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed:
+$(PYTHON_BUILD_DIR)/.installed: infra/release/requirements.txt
+$(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed:
 	rm -rf $(@D)
 	python3 -m pip install --quiet --disable-pip-version-check --root-user-action=ignore \
 	    --no-deps --no-compile --only-binary :all: --target $(@D) -r $<

@@ -1,4 +1,4 @@
-// Copies the number of the release into the manifests that npm and Helm read straight from the repository, and derives
+// Copies the number of the release into the manifests that npm, pip and Helm read straight from the repository, and derives
 // the root's package.json from the SDK's. `make manifests` runs it in the root.
 import { readFileSync, writeFileSync } from "node:fs";
 
@@ -15,6 +15,8 @@ const [, version] = read("cmd/ursula/release/release.go").match(/^const next = "
 
 const chart = "infra/helm/ursula/Chart.yaml";
 writeFileSync(chart, read(chart).replace(/^version: .*$/m, `version: ${version}`));
+const python = "edge/python/pyproject.toml";
+writeFileSync(python, read(python).replace(/^version = .*$/m, `version = "${version}"`));
 editJSON("edge/sdk/package.json", (sdk) => (sdk.version = version));
 editJSON("edge/sdk/package-lock.json", (lock) => (lock.version = lock.packages[""].version = version));
 editJSON("docs/examples/package-lock.json", (lock) => (lock.packages["node_modules/@ursula/sdk"].version = version));

@@ -9,20 +9,23 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"ursula/integration/deployment"
 	"ursula/integration/harness"
+	"ursula/integration/manual"
 	"ursula/integration/wire"
 )
 
 const (
 	// pythonModules is where `make python-modules` installs the client.
 	pythonModules = "python_modules"
-	// recipeDir has the files that the manual tells users to copy.
-	recipeDir = "../../docs/examples/python"
+	// pythonPackage is the source of our own client.
+	pythonPackage = "../../edge/python/src"
 )
 
 func TestPythonReadsAWholeStream(t *testing.T) {
@@ -43,9 +46,9 @@ func TestPythonClientHasTheDocumentedLimits(t *testing.T) {
 	})
 }
 
-// TestPythonRecipeSurvivesFailures loses the first response to each request. After the fifth append
-// it also kills the server, and the recipe retries while that restarts.
-func TestPythonRecipeSurvivesFailures(t *testing.T) {
+// TestPythonPackageSurvivesFailures loses the first response to each request. After the fifth append
+// it also kills the server, and the package retries while that restarts.
+func TestPythonPackageSurvivesFailures(t *testing.T) {
 	harness.Parallel(t)
 	server := harness.Start(t, harness.Config{Args: []string{"--long-poll-timeout", "200ms"}})
 	target, err := url.Parse(server.URL())
@@ -62,7 +65,7 @@ func TestPythonRecipeSurvivesFailures(t *testing.T) {
 	proxy.ModifyResponse = func(response *http.Response) error {
 		r := response.Request
 		seq := r.Header.Get("Producer-Seq")
-		if _, repeated := seen.LoadOrStore(fmt.Sprint(r.Method, r.URL, r.Header["Producer-Epoch"], seq), true); repeated {
+		if _, repeated := seen.LoadOrStore(fmt.Sprint(r.Method, r.URL, r.Header["Producer-Id"], r.Header["Producer-Epoch"], seq), true); repeated {
 			return nil
 		}
 		if seq == "4" && !killed.Swap(true) {
@@ -84,10 +87,43 @@ func TestPythonRecipeSurvivesFailures(t *testing.T) {
 	front := httptest.NewServer(proxy)
 	defer restart.Wait()
 	defer front.Close()
-	python(t, "recipe.py", front.URL+wire.Root+"recipe")
+	python(t, "failures.py", front.URL)
 	if !killed.Load() {
 		t.Error("the server was not killed")
 	}
+}
+
+func TestPythonPackage(t *testing.T) {
+	harness.Parallel(t)
+	const secret = "a secret of the tests with 32 bytes or more"
+	key := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(key, []byte(secret), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	open := harness.Start(t, harness.Config{Args: []string{"--max-body", "1MiB"}})
+	tokens := filepath.Join(t.TempDir(), "tokens")
+	harness.Command(t, nil, "token", "new", "--file", tokens, "--subject", "other")
+	signed := harness.Start(t, harness.Config{Args: []string{"--auth=tokens", "--auth-tokens", tokens, "--url-key", key}})
+	python(t, "package_cases.py", open.URL(), signed.URL(), secret)
+}
+
+// TestPythonSessionGuide runs the files of the guide, as they stand in the page, against a cluster.
+func TestPythonSessionGuide(t *testing.T) {
+	harness.Parallel(t)
+	dir := t.TempDir()
+	for _, block := range manual.Read(t, "docs/use/sessions.md").Blocks {
+		if block.Language != "python" {
+			continue
+		}
+		name := strings.Fields(block.Text)[1] // its first line is "# NAME"
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(block.Text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cluster := deployment.Cluster(t)
+	killer := httptest.NewServer(cluster)
+	defer killer.Close()
+	python(t, "session_cases.py", dir, harness.Path(t, "bin", "python-relays"), cluster.URL(), killer.URL)
 }
 
 func TestPythonWorker(t *testing.T) {
@@ -101,14 +137,14 @@ func runPython(t *testing.T, url string) {
 	python(t, "whole.py", url+wire.Root+"python")
 }
 
-// pythonCommand returns the interpreter with the official client and the recipe on its path.
+// pythonCommand returns the interpreter with the official client and our package on its path.
 func pythonCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	if _, err := os.Stat(pythonModules); err != nil {
 		t.Fatalf("the Python client is not installed: run `make python-modules`")
 	}
 	cmd := exec.CommandContext(t.Context(), "python3", args...)
-	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonModules+":"+recipeDir, "PYTHONDONTWRITEBYTECODE=1")
+	cmd.Env = append(os.Environ(), "PYTHONPATH="+pythonModules+":"+pythonPackage, "PYTHONDONTWRITEBYTECODE=1")
 	return cmd
 }
 

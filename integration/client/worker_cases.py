@@ -13,14 +13,14 @@ import threading
 import time
 import unittest
 import uuid
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 from unittest import mock
 
 import httpx
-from worker import Job, Worker
+from ursula import AsyncBucket, AsyncWorker, Bucket, Job, UrsulaError, Worker
 
 server = sys.argv.pop()
 client = httpx.Client(timeout=None)
@@ -74,12 +74,14 @@ class Link(httpx.BaseTransport):
 class Cases(unittest.TestCase):
     def setUp(self) -> None:
         faulthandler.dump_traceback_later(90, exit=True)  # shows where a test hangs
-        bucket = f"python-{uuid.uuid4()}"
+        self.bucket = bucket = f"python-{uuid.uuid4()}"
         client.put(f"{server}/{bucket}").raise_for_status()
         self.root = f"{server}/v1/buckets/{bucket}/stream"
         self.url = f"{self.root}/__ds/subscriptions/w"
         self.calls: queue.Queue[Call] = queue.Queue()
         self.link = Link()
+        self.causes: list[Exception] = []
+        self.handler: Callable[[Any, Job], object] = self.handle
 
     def add(self, stream: str, *messages: object) -> None:
         client.put(f"{self.root}/jobs/{stream}", json=messages).raise_for_status()
@@ -90,7 +92,10 @@ class Cases(unittest.TestCase):
 
     def start(self, lanes: int = 8) -> tuple[Worker, Future[None]]:
         http = httpx.Client(transport=self.link)
-        worker = Worker(http, self.root, "w", "jobs/*", self.handle, lanes, lease=600)
+        bucket = Bucket(
+            server, bucket=self.bucket, http=http, on_retry=self.causes.append
+        )
+        worker = Worker(bucket, "w", "jobs/*", self.handler, lanes, lease=600)
         self.addCleanup(worker.stop, 0)
         return worker, ThreadPoolExecutor().submit(worker.run)
 
@@ -133,7 +138,7 @@ class Cases(unittest.TestCase):
     def test_one_list_serves_many_jobs(self) -> None:
         for n in range(12):
             self.add(str(n), n)
-        with mock.patch("worker.time") as clock:
+        with mock.patch("ursula._worker.time") as clock:
             clock.monotonic.return_value = time.monotonic()
             self.start(lanes=1)
             for _ in range(10):
@@ -162,13 +167,16 @@ class Cases(unittest.TestCase):
         released, over = threading.Event(), threading.Event()
         self.addCleanup(over.set)
 
-        def head_start(_: float) -> None:
-            released.set()
-            over.wait()
+        async def head_start(_: object, seconds: float) -> None:
+            if seconds:
+                released.set()
+                over.wait()
 
-        with mock.patch("worker.time") as clock:
+        with (
+            mock.patch("ursula._worker.time") as clock,
+            mock.patch("ursula._runtime.Blocking.sleep", head_start),
+        ):
             clock.monotonic.return_value = time.monotonic()
-            clock.sleep = head_start
             self.start(lanes=1)
             for _ in range(3):
                 call = self.expect("job")
@@ -182,7 +190,7 @@ class Cases(unittest.TestCase):
 
     def test_a_long_job_delays_fast_failures_only_once(self) -> None:
         self.add("a", "long")
-        with mock.patch("worker.time") as clock:
+        with mock.patch("ursula._worker.time") as clock:
             clock.monotonic.return_value = 0
             self.start()
             self.expect("long")
@@ -197,7 +205,7 @@ class Cases(unittest.TestCase):
 
     def test_a_slow_failure_holds_back_retries_for_twice_its_time(self) -> None:
         self.add("a", "long")
-        with mock.patch("worker.time") as clock:
+        with mock.patch("ursula._worker.time") as clock:
             clock.monotonic.return_value = 0
             self.start()
             self.expect("long")
@@ -218,7 +226,7 @@ class Cases(unittest.TestCase):
 
     def test_a_pause_of_the_process_within_the_lease_cancels_nothing(self) -> None:
         self.add("attrs", 1, 2)  # a name without a short URL
-        with mock.patch("worker.time") as clock:
+        with mock.patch("ursula._worker.time") as clock:
             clock.monotonic.return_value = 0
             self.start()
             call = self.expect(1)
@@ -241,13 +249,15 @@ class Cases(unittest.TestCase):
         acks = [json.loads(request.content) for request in list(self.link.acks.queue)]
         failed = [a for ack in acks for a in ack["attempts"] if "error" in a]
         self.assertEqual([a["retry_in_ms"] for a in failed], [100, 200, 100, 400])
+        self.assertEqual(len(self.causes), 3)
 
     def test_a_coroutine_runs_to_its_end(self) -> None:
         async def handle(message: Any, job: Job) -> None:
             await asyncio.sleep(0)
             self.handle(message, job)
 
-        self.start()[0].handler = handle
+        self.handler = handle
+        self.start()
         self.add("a", 1, 2)
         self.expect(1).result.set_exception(ValueError("why"))
         self.expect(1, 2).finish()
@@ -269,7 +279,8 @@ class Cases(unittest.TestCase):
                 self.handle(message, job)
             return results.pop() if results else None
 
-        self.start()[0].handler = handle
+        self.handler = handle
+        self.start()
         self.add("a", 1, 2, 3, 4)
         self.expect(1)
 
@@ -341,6 +352,8 @@ class Cases(unittest.TestCase):
         self.link.faults += ["lose", "503"]
         call.finish()
         self.expect(2)
+        kinds = [httpx.ConnectError, httpx.ReadError, UrsulaError, httpx.ReadError]
+        self.assertEqual([type(cause) for cause in self.causes], kinds)
 
     def test_a_long_outage_cancels_running_jobs_and_keeps_finished_ones(self) -> None:
         self.add("a", "finished", "next")
@@ -354,7 +367,7 @@ class Cases(unittest.TestCase):
         finished.finish()
         while "count" in finished.job.record:
             time.sleep(0.01)
-        with mock.patch("worker.time") as clock:
+        with mock.patch("ursula._worker.time") as clock:
             clock.monotonic = lambda: time.monotonic() + 600
             running.job.cancelled.wait()
         self.release(ack)
@@ -379,7 +392,7 @@ class Cases(unittest.TestCase):
         first = self.link.renewals(1).headers["Authorization"]
         # A token of the same second is the same.
         while self.link.renewals(1).headers["Authorization"] == first:
-            worker._claimed -= 3600
+            worker._async._claimed -= 3600
         self.assertFalse(call.job.cancelled.is_set())
         call.finish()
 
@@ -401,7 +414,36 @@ class Cases(unittest.TestCase):
         client.delete(f"{self.root}/jobs/a").raise_for_status()
         call.job.cancelled.wait()
         client.delete(self.url).raise_for_status()
-        self.assertIsInstance(running.exception(), httpx.HTTPStatusError)
+        self.assertIsInstance(running.exception(), UrsulaError)
+
+    def test_with_asyncio_jobs_share_the_loop_and_end_with_run(self) -> None:
+        self.add("a", "fails once", "hangs")
+        seen, hanging, ended = [], asyncio.Event(), asyncio.Event()
+
+        async def handle(message: Any, job: Job) -> None:
+            seen.append((message, job.attempt))
+            if len(seen) == 1:
+                raise ValueError("why")
+            if message == "hangs":
+                hanging.set()
+                try:
+                    await asyncio.Event().wait()
+                finally:
+                    ended.set()
+
+        async def main() -> None:
+            async with AsyncBucket(server, bucket=self.bucket) as bucket:
+                worker = AsyncWorker(bucket, "w", "jobs/*", handle, lease=600)
+                running = asyncio.create_task(worker.run())
+                await hanging.wait()
+                running.cancel()
+                await asyncio.wait([running])
+                await ended.wait()
+
+        asyncio.run(main())
+        self.assertEqual(seen, [("fails once", 1), ("fails once", 2), ("hangs", 1)])
+        self.start()
+        self.expect("hangs")  # the lease was released, and the attempt taken back
 
 
 unittest.main()

@@ -42,6 +42,7 @@ func TestRelease(t *testing.T) {
 		shell(t, dist, `tar -xOf "ursula-chart-$1.tgz" ursula/Chart.yaml | grep -Fx "version: $1"`, version)
 	})
 	t.Run("upgrades the SDK", func(t *testing.T) { installsFromPackages(t, dist) })
+	t.Run("installs the wheel", func(t *testing.T) { installsWheel(t, dist) })
 	t.Run("serves on "+awsArch(), func(t *testing.T) { serves(t, file(dist, awsArch(), "")) })
 	t.Run("starts as a Lambda function", func(t *testing.T) { startsAsFunction(t, dist) })
 	t.Run("serves in a container", func(t *testing.T) { servesInContainer(t, file(dist, "amd64", ".image.tar")) })
@@ -73,6 +74,7 @@ func TestMakeInstall(t *testing.T) {
 func build(t *testing.T, tree string) string {
 	t.Helper()
 	shell(t, tree, `ln -s "$1" edge/sdk/node_modules`, sdkModules(t))
+	shell(t, tree, `mkdir bin; cp -R "$1" bin`, pythonBuildTools(t))
 	commit(t, tree, epoch)
 	args := []string{"--directory", tree, "dist", "VERSION=" + version, "--old-file", "edge/sdk/node_modules/.package-lock.json"}
 	if !harness.Long() {

@@ -1,19 +1,23 @@
 """Handles each message of some JSON streams: at least once, and in their order."""
 
 import asyncio
-import logging
 import math
 import socket
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator
 from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import quote
 
 import httpx
 
-log = logging.getLogger(__name__)
+from ._bucket import AsyncBucket
+from ._connection import Proof, Retries, has_fields, has_offset, log
+from ._errors import FAILURES, UrsulaError, is_lasting
+from ._json import JSON, encode
+from ._runtime import Task
+from ._urls import stream_path
 
 
 @dataclass
@@ -26,6 +30,15 @@ class Job:
     cancelled: threading.Event = field(default_factory=threading.Event)
     started: bool = False
     took: float = 0  # the seconds until the handler raised
+    unread: Exception | None = None  # why the message could not be read
+    task: Task | None = None  # while a cancellation may interrupt it
+
+    def cancel(self) -> None:
+        """Tell the handler to end. With asyncio, this also cancels its task."""
+        self.cancelled.set()
+        task, self.task = self.task, None
+        if task:
+            task.cancel()
 
 
 def _excused(attempt: dict[str, Any]) -> dict[str, Any]:
@@ -34,9 +47,13 @@ def _excused(attempt: dict[str, Any]) -> dict[str, Any]:
 
 
 @dataclass
-class Worker:
-    client: httpx.Client
-    root: str
+class AsyncWorker:
+    """Calls handler(message, job) for the streams that match the pattern.
+
+    Of the workers with one name, one works and the others stand by.
+    """
+
+    bucket: AsyncBucket
     name: str
     pattern: str
     handler: Callable[[Any, Job], object]
@@ -44,10 +61,15 @@ class Worker:
     lease: float = 30
 
     def __post_init__(self) -> None:
-        self._url = f"{self.root}/__ds/subscriptions/{self.name}"
+        if self.lanes < 1 or not 0 < self.lease < math.inf:
+            raise ValueError("lanes and lease are positive numbers")
+        self._connection, self._root = self.bucket._connection, self.bucket._root
+        self._runtime = self._connection.runtime
+        self._url = stream_path(f"{self._root}/__ds/subscriptions", self.name)
+        self._outage: Retries | None = None
         self._jobs: dict[str, Job] = {}
         self._claim: dict[str, Any] = {}
-        self._changed = threading.Event()
+        self._changed = self._runtime.event()
         self._subscribed, self._renewed, self._deadline = False, 0.0, math.inf
         self._claimed, self._away = 0.0, -math.inf
         self._misses = 0  # failures in a row, of any streams, that were no attempts
@@ -60,74 +82,77 @@ class Worker:
         """Start no more jobs, and cancel the running ones after grace seconds."""
         self._deadline = min(self._deadline, time.monotonic() + grace)
 
-    def run(self) -> None:
+    async def run(self) -> None:
         """Work until stop is called, or the server refuses the subscription."""
         try:
             while self._deadline == math.inf or (
                 self._jobs and time.monotonic() < self._deadline
             ):
                 self._changed.clear()
-                if not self._step():
-                    self._changed.wait(self._within_lease(0.5))
+                if not await self._step():
+                    await self._changed.wait(self._within_lease(0.5))
         finally:
             self._cancel()
             if self._claim:
-                self._step(done=True)
+                await self._step(done=True)
 
-    def _step(self, done: bool = False) -> bool:
+    async def _step(self, done: bool = False) -> bool:
         """Talk to the server, and report whether more is to be said at once."""
         try:
             if self._claim and not done and time.monotonic() > self._claimed + 3600:
-                self._renew_token()
+                await self._renew_token()
                 return True
-            if self._claim or self._take_lease():
-                return self._report(done)
-        except httpx.TransportError as error:
-            log.warning("the server is away: %r", error)
-            self._away = time.monotonic()
-        except httpx.HTTPStatusError as error:
-            status, text = error.response.status_code, error.response.text
-            log.warning("the server answered %d %.200s", status, text)
-            if self._claim and status in (401, 409):  # the lease is lost
-                self._claim = {}
-                self._cancel()
-                if "INVALID_OFFSET" in text:  # as after a restore
-                    jobs = self._jobs.items()
-                    self._jobs = {s: j for s, j in jobs if j.record.get("running")}
-            elif status != 429 and status < 500:
-                self._claim = {}
-                raise
-            else:
+            if self._claim or await self._take_lease():
+                return await self._report(done)
+        except FAILURES as error:
+            if not is_lasting(error):
                 self._away = time.monotonic()
+                self._outage = self._outage or Retries(self._connection, math.inf)
+                self._outage.report(error)
+                return False
+            held, self._claim = self._claim, {}
+            if not (
+                held and isinstance(error, UrsulaError) and error.status in (401, 409)
+            ):
+                raise
+            log.warning("the lease is lost: %s", error)
+            self._cancel()
+            if error.code == "invalid-offset":  # as after a restore
+                jobs = self._jobs.items()
+                self._jobs = {s: j for s, j in jobs if j.record.get("running")}
         return False
 
-    def _take_lease(self) -> bool:
+    async def _take_lease(self) -> bool:
         if not self._subscribed:
             wakes = f"wakes-{self.name}"
-            self._send("PUT", f"{self.root}/{wakes}", []).raise_for_status()
+            await self._send("PUT", stream_path(self._root, wakes), [], has_offset)
             kind = {"type": "pull-wake", "wake_stream": wakes, "start": "beginning"}
             config = kind | {"pattern": self.pattern}
-            self._send("PUT", self._url, config).raise_for_status()
+            await self._send("PUT", self._url, config)
             self._subscribed = True
         terms = {"worker": socket.gethostname(), "lease_ttl_ms": int(self.lease * 1000)}
         self._renewed = time.monotonic()
-        response = self._send("POST", f"{self._url}/claim", terms)
-        if response.status_code == 409:  # there is no work, or another worker has it
-            return False
-        self._claim = response.raise_for_status().json()
+        try:
+            response = await self._send("POST", f"{self._url}/claim", terms)
+        except UrsulaError as error:
+            if error.status != 409 or not error.code:
+                raise
+            self._outage = None
+            return False  # there is no work, or another worker has it
+        self._claim = response.json()
         self._claimed, self._listed, self._failed = time.monotonic(), [], set()
         if "worker-v1" not in self._claim.get("extensions", []):
             raise RuntimeError("the server lacks the worker extension")
         return True
 
-    def _renew_token(self) -> None:
+    async def _renew_token(self) -> None:
         """A lease's token lasts a day, so a failure can wait for the next hour."""
         self._claimed = time.monotonic()
         lease = {"worker": socket.gethostname(), "wake_id": self._claim["wake_id"]}
-        response = self._send("POST", f"{self._url}/claim", lease)
-        self._claim["token"] = response.raise_for_status().json()["token"]
+        response = await self._send("POST", f"{self._url}/claim", lease)
+        self._claim["token"] = response.json()["token"]
 
-    def _report(self, done: bool) -> bool:
+    async def _report(self, done: bool) -> bool:
         """Renew or end the lease, record the jobs' states, and take new work."""
         records = [job.record for job in self._jobs.values()]
         attempts = [r for r in records if "count" in r]
@@ -140,9 +165,9 @@ class Worker:
             "done": done,
             "list": lists and not done,
         }
-        sent, token = time.monotonic(), f"Bearer {self._claim['token']}"
-        response = self._send("POST", f"{self._url}/ack", body, Authorization=token)
-        reply = response.raise_for_status().json()
+        sent, token = time.monotonic(), self._claim["token"]
+        response = await self._send("POST", f"{self._url}/ack", body, token=token)
+        reply, self._outage = response.json(), None
         if done:
             self._claim = {}
             return False
@@ -152,19 +177,19 @@ class Worker:
         for record in records:
             job = self._jobs[record["stream"]]
             if job.stream in reply.get("stale", []):  # the stream is gone
-                job.cancelled.set()
+                job.cancel()
             if not record.get("running"):
                 self._end(job)
             elif not job.started:  # the attempt is stored, so a crash will count
                 job.started = True
-                threading.Thread(target=self._handle, args=[job], daemon=True).start()
+                self._start(job)
         while self._listed and len(self._jobs) < self.lanes:
             stream = self._listed.pop(0)
             if self._deadline == math.inf:
                 self._reserve(stream)
         if self._failed and not self._jobs:  # this worker may be what is broken
-            self._report(done=True)
-            time.sleep(0.75)  # a standby claims twice a second
+            await self._report(done=True)
+            await self._runtime.sleep(0.75)  # a standby claims twice a second
             return True
         late = time.monotonic() > sent + self.lease / 3
         return late or not all(job.started for job in self._jobs.values())
@@ -172,6 +197,8 @@ class Worker:
     def _end(self, job: Job) -> None:
         """A failure holds back retries, so that a broken worker becomes idle."""
         del self._jobs[job.stream]
+        if job.unread and self._connection.on_retry:
+            self._connection.on_retry(job.unread)
         if "count" not in job.record:
             self._failed.clear()
         elif "error" in job.record:
@@ -206,40 +233,61 @@ class Worker:
         record = at | {"count": count, "crashes": crashes, "running": True}
         self._jobs[path] = Job(path, count, record)
 
-    def _handle(self, job: Job) -> None:
+    def _start(self, job: Job) -> None:
+        async def work() -> None:
+            # A task that is cancelled before it begins would never end its job.
+            if self._runtime.interrupts:
+                job.task = task
+            await self._handle(job)
+
+        task = self._runtime.spawn(work())
+
+    async def _handle(self, job: Job) -> None:
         record = _excused(job.record)  # until the handler is called
         called = 0.0
         try:
-            url = f"{self.root}/{quote(job.stream)}"
+            path = f"{self._root}/{quote(job.stream)}"
             query = {"offset": record["offset"], "max_bytes": 1}  # one whole message
-            response = self.client.get(url, params=query, timeout=45)
-            for message in response.raise_for_status().json():
+            request = self._connection.build("GET", path, query=query)
+            response = await self._connection.once(request, has_offset)
+            for message in response.json():
                 if job.cancelled.is_set():
                     break
                 record, called = job.record | {"running": False}, time.monotonic()
-                result = self.handler(message, job)
-                if isinstance(result, Coroutine):
-                    result = asyncio.run(result)
+                result = await self._runtime.complete(self.handler(message, job))
                 if isinstance(result, Awaitable | Generator | AsyncGenerator):
                     record = _excused(job.record)
                     raise TypeError(f"the handler returned {result!r} unfinished")
             if not job.cancelled.is_set():
                 offset = response.headers["Stream-Next-Offset"]
                 record, self._misses = {"stream": job.stream, "offset": offset}, 0
-        except BaseException as error:
-            if record["count"] == job.attempt:
-                job.took = time.monotonic() - called
-                log.exception("%s: attempt %d has failed", job.stream, job.attempt)
-                pause = min(100 * 2 ** (job.attempt - 1), 60_000)
-            else:
-                log.exception("%s: the job could not be run", job.stream)
-                pause, self._misses = 100 * 2 ** min(self._misses, 6), self._misses + 1
-            record |= {"retry_in_ms": pause, "error": ascii(error)[:256]}
+        except BaseException as error:  # noqa: BLE001 - _failure logs it
+            if not (
+                job.cancelled.is_set() and isinstance(error, asyncio.CancelledError)
+            ):
+                record = record | self._failure(job, record, called, error)
         blameless = time.monotonic() >= self._deadline or self._after_outage()
         if "count" in record and job.cancelled.is_set() and blameless:
             record = _excused(job.record)
         job.record = record
         self._changed.set()
+
+    def _failure(
+        self, job: Job, record: dict[str, Any], called: float, error: BaseException
+    ) -> dict[str, Any]:
+        """Log a job's failure, and return the fields that tell the server of it."""
+        if record["count"] == job.attempt:
+            job.took = time.monotonic() - called
+            log.error(
+                "%s: attempt %d has failed", job.stream, job.attempt, exc_info=error
+            )
+            pause = min(100 * 2 ** (job.attempt - 1), 60_000)
+        else:
+            log.error("%s: the job could not be run", job.stream, exc_info=error)
+            pause, self._misses = 100 * 2 ** min(self._misses, 6), self._misses + 1
+            if isinstance(error, FAILURES):
+                job.unread = error
+        return {"retry_in_ms": pause, "error": ascii(error)[:256]}
 
     def _after_outage(self) -> bool:
         return time.monotonic() < self._away + 2 * self.lease
@@ -254,10 +302,21 @@ class Worker:
 
     def _cancel(self) -> None:
         for job in self._jobs.values():
-            job.cancelled.set()
+            job.cancel()
 
-    def _send(self, method: str, url: str, body: Any, **headers: str) -> httpx.Response:
+    async def _send(
+        self,
+        method: str,
+        path: str,
+        body: object,
+        proof: Proof | None = None,
+        token: str | None = None,
+    ) -> httpx.Response:
+        headers = {"Content-Type": JSON}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
         limit = self._within_lease(self.lease / 4)
-        return self.client.request(
-            method, url, json=body, headers=headers, timeout=limit
+        request = self._connection.build(
+            method, path, headers, None, encode(body), limit
         )
+        return await self._connection.once(request, proof or has_fields())

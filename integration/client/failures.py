@@ -1,23 +1,23 @@
-"""Uses the recipe of docs/use/python.md through a proxy that loses responses.
+"""Uses the package through a proxy that loses responses.
 
 The proxy loses the first response to each request, and kills the server once.
-The address of a stream is the only argument.
+The address of the proxy is the only argument.
 """
 
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
-import httpx
-from streams import LOST, Stream
+from ursula import Bucket, UnknownOutcomeError, UrsulaError
 
-client = httpx.Client()
-url = sys.argv[1]
-writer = Stream(client, url)
+causes: list[Exception] = []
+bucket = Bucket(sys.argv[1], on_retry=causes.append)
+writer = bucket.stream("failures")
 messages: list[object] = ["pay", "pay", [1, 2], None, "crash", {"text": "é\n"}]
 
 
 def read(offset: str = "-1") -> list[object]:
-    return [m for batch, _ in Stream(client, url).read(offset) for m in batch]
+    return [m for batch in writer.read(offset, live=True) for m in batch.messages]
 
 
 writer.create()
@@ -26,17 +26,15 @@ with ThreadPoolExecutor() as pool:
     try:
         for message in messages:
             writer.append(message)
-        _, middle = next(Stream(client, url).read())
+        middle = next(writer.read()).offset
 
         # The message after an unknown outcome must not pass for a retry.
-        writer.retry_for = 0
         try:
-            writer.append("unknown")
+            with mock.patch("ursula._appender.RETRY_FOR", 0):
+                writer.append("unknown")
             sys.exit("an append without a response succeeded")
-        except LOST:
+        except UnknownOutcomeError:
             pass
-        finally:
-            writer.retry_for = 120
         writer.append("last")
     finally:
         writer.close()
@@ -49,5 +47,6 @@ assert read(middle) == ["unknown", "last"], read(middle)
 try:
     writer.append("late")
     sys.exit("an append to a closed stream succeeded")
-except httpx.HTTPStatusError as error:
-    assert error.response.status_code == 409, error
+except UrsulaError as error:
+    assert error.code == "stream-closed", error
+assert len(causes) > len(messages), causes

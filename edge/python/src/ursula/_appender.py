@@ -1,0 +1,148 @@
+"""Stores appends exactly once, with temporary producers."""
+
+import os
+import secrets
+import threading
+from collections import deque
+from collections.abc import AsyncIterator, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+
+import httpx
+
+from ._connection import Connection, Retries, Stopwatch, has_offset
+from ._errors import FAILURES, UnknownOutcomeError, UrsulaError, describe, is_lasting
+
+# The server remembers a temporary producer for 120 s, and would store a later retry
+# again. No retry is planned after the first limit, and none is sent after the second.
+RETRY_FOR = 60
+SEND_FOR = 100
+
+MAX_IDLE = 1000
+
+
+@dataclass(frozen=True)
+class _Producer:
+    id: str = field(default_factory=lambda: f"__ds-tmp-{secrets.token_urlsafe(12)}")
+    epoch: int = 0
+    seq: int = 0
+    # A forked process must not use the numbers of its parent.
+    process: int = field(default_factory=os.getpid)
+
+
+class Appender:
+    """A producer serves one append at a time, so concurrent ones are independent."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._idle: deque[tuple[str, _Producer, Stopwatch]] = deque(maxlen=MAX_IDLE)
+
+    async def append(
+        self,
+        connection: Connection,
+        path: str,
+        headers: Mapping[str, object],
+        body: bytes,
+    ) -> httpx.Response:
+        retries = Retries(connection, min(connection.retry_for, RETRY_FOR))
+        producer, stored = self._take(path), False
+        uncertain = False  # an earlier attempt may have been stored
+        try:
+            while True:
+                numbers = {
+                    "Producer-Id": producer.id,
+                    "Producer-Epoch": producer.epoch,
+                    "Producer-Seq": producer.seq,
+                }
+                request = connection.build(
+                    "POST", path, {**headers, **numbers}, body=body
+                )
+                if uncertain:
+                    request.stream = _ExpiringBody(body, retries.watch)
+                try:
+                    response = await connection.once(request, _is_appended)
+                    stored = True
+                    return response
+                except FAILURES as error:
+                    if _forgot(error) and producer.seq > 0 and not uncertain:
+                        producer = _Producer()
+                    elif is_lasting(error):
+                        if uncertain and not _settles(error):
+                            raise _unknown(error) from error
+                        raise
+                    else:
+                        uncertain = uncertain or _may_be_stored(error)
+                        if not await retries.pause(error):
+                            ending = _unknown if uncertain else retries.exhausted
+                            raise ending(error) from error
+        finally:
+            # After a failure or a cancellation the number may be taken, and other data
+            # under it would be dropped. A new epoch also keeps a request that is still
+            # on its way from being stored after the next append.
+            if stored:
+                self._release(path, replace(producer, seq=producer.seq + 1))
+            else:
+                self._release(path, _Producer(producer.id, producer.epoch + 1))
+
+    def _take(self, path: str) -> _Producer:
+        with self._lock:
+            while self._idle and self._idle[0][2].seconds() > RETRY_FOR:
+                self._idle.popleft()
+            for idle in reversed(self._idle):
+                if idle[0] == path and idle[1].process == os.getpid():
+                    self._idle.remove(idle)
+                    return idle[1]
+        return _Producer()
+
+    def _release(self, path: str, producer: _Producer) -> None:
+        with self._lock:
+            self._idle.append((path, producer, Stopwatch()))
+
+
+class _ExpiringBody(httpx.SyncByteStream, httpx.AsyncByteStream):
+    """Breaks off a late retry. The timeouts of httpx limit only its pauses."""
+
+    def __init__(self, body: bytes, watch: Stopwatch) -> None:
+        self._body, self._watch = body, watch
+
+    def __iter__(self) -> Iterator[bytes]:
+        size = 64 * 1024
+        for start in range(0, len(self._body), size):
+            if self._watch.seconds() > SEND_FOR:
+                raise httpx.WriteTimeout("the retry is too late to be recognized")
+            yield self._body[start : start + size]
+
+    async def __aiter__(self) -> AsyncIterator[bytes]:
+        for piece in self:
+            yield piece
+
+
+def _is_appended(response: httpx.Response) -> bool:
+    numbered = response.status_code == 204 or "Producer-Seq" in response.headers
+    return numbered and has_offset(response)
+
+
+def _may_be_stored(error: Exception) -> bool:
+    """A proxy may send its own answer after it has forwarded the request."""
+    if isinstance(error, UrsulaError):
+        return error.status >= 500 or (not error.code and error.status != 429)
+    unsent = httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout
+    return not isinstance(error, unsent)
+
+
+def _forgot(error: Exception) -> bool:
+    """The server has forgotten the producer, or the stream was restored or replaced."""
+    return isinstance(error, UrsulaError) and error.code == "producer-sequence-gap"
+
+
+def _settles(error: Exception) -> bool:
+    """The server recognizes a duplicate before it checks conflicts and conditions."""
+    return (
+        isinstance(error, UrsulaError)
+        and error.status in (409, 412)
+        and error.code != ""
+        and not _forgot(error)
+    )
+
+
+def _unknown(error: Exception) -> UnknownOutcomeError:
+    return UnknownOutcomeError(f"the append may have been stored: {describe(error)}")

@@ -1,0 +1,146 @@
+"""The classes for synchronous code. They have no rules, and call those for asyncio."""
+
+import functools
+from collections.abc import AsyncGenerator, Callable, Generator, Mapping
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+
+import httpx
+
+from ._bucket import LIMITS, AsyncBucket
+from ._runtime import Blocking, finish
+from ._stream import AsyncStream
+from ._urls import BUILT_IN
+from ._worker import AsyncWorker, Job
+from ._writer import AsyncWriter
+
+P = ParamSpec("P")
+T = TypeVar("T")
+R = TypeVar("R")
+
+
+def _method(
+    method: Callable[Concatenate[Any, P], T], convert: Callable[[T], R]
+) -> Callable[Concatenate[Any, P], R]:
+    """Return a method that calls that of self._async, and converts its result."""
+
+    @functools.wraps(method)
+    def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return convert(method(self._async, *args, **kwargs))
+
+    return call
+
+
+def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
+    try:
+        while True:
+            yield finish(anext(items))
+    except StopAsyncIteration:
+        return
+    finally:
+        finish(items.aclose())
+
+
+class Writer:
+    """Is AsyncWriter for synchronous code. A thread sends the appends."""
+
+    def __init__(self, writer: AsyncWriter) -> None:
+        self._async = writer
+
+    def __enter__(self) -> Self:
+        finish(self._async.__aenter__())
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        finish(self._async.__aexit__(kind))
+
+    add = _method(AsyncWriter.add, finish)
+    flush = _method(AsyncWriter.flush, finish)
+
+
+class Stream:
+    """Is AsyncStream for synchronous code. Threads may share it."""
+
+    def __init__(self, stream: AsyncStream) -> None:
+        self._async, self.name, self.url = stream, stream.name, stream.url
+
+    create = _method(AsyncStream.create, finish)
+    append = _method(AsyncStream.append, finish)
+    append_bytes = _method(AsyncStream.append_bytes, finish)
+    writer = _method(AsyncStream.writer, Writer)
+    close = _method(AsyncStream.close, finish)
+    delete = _method(AsyncStream.delete, finish)
+    read = _method(AsyncStream.read, _iterate)
+    head = _method(AsyncStream.head, finish)
+    attrs = _method(AsyncStream.attrs, finish)
+    set_attrs = _method(AsyncStream.set_attrs, finish)
+
+    def fork(
+        self,
+        target: "Stream",
+        *,
+        offset: str | None = None,
+        record: int | None = None,
+        attrs: Mapping[str, object] | None = None,
+        ttl_seconds: int | None = None,
+    ) -> "Stream":
+        """Create the target as a fork of this stream, as AsyncStream.fork does."""
+        finish(
+            self._async.fork(
+                target._async,
+                offset=offset,
+                record=record,
+                attrs=attrs,
+                ttl_seconds=ttl_seconds,
+            )
+        )
+        return target
+
+
+class Bucket:
+    """Is AsyncBucket for synchronous code. Threads may share it."""
+
+    def __init__(
+        self,
+        server: str,
+        *,
+        bucket: str = BUILT_IN,
+        token: str | None = None,
+        retry_for: float = 60,
+        on_retry: Callable[[Exception], object] | None = None,
+        http: httpx.Client | None = None,
+    ) -> None:
+        runtime = Blocking(http or httpx.Client(limits=LIMITS))
+        self._async = AsyncBucket.__new__(AsyncBucket)  # without a client for asyncio
+        self._async._open(runtime, not http, server, bucket, token, retry_for, on_retry)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    close = _method(AsyncBucket.aclose, finish)
+    stream = _method(AsyncBucket.stream, Stream)
+    stream_at = _method(AsyncBucket.stream_at, Stream)
+    streams = _method(AsyncBucket.streams, _iterate)
+
+
+class Worker:
+    """Is AsyncWorker for synchronous code. Each job has a thread."""
+
+    def __init__(
+        self,
+        bucket: Bucket,
+        name: str,
+        pattern: str,
+        handler: Callable[[Any, Job], object],
+        lanes: int = AsyncWorker.lanes,
+        lease: float = AsyncWorker.lease,
+    ) -> None:
+        self._async = AsyncWorker(bucket._async, name, pattern, handler, lanes, lease)
+
+    run = _method(AsyncWorker.run, finish)
+
+    def stop(self, grace: float = 20) -> None:
+        """Start no more jobs, and cancel the running ones after grace seconds."""
+        self._async.stop(grace)

@@ -1,0 +1,99 @@
+"""The streams of a bucket."""
+
+from collections.abc import AsyncGenerator, Callable
+from dataclasses import replace
+from typing import Any, Self
+from urllib.parse import parse_qs
+
+import httpx
+
+from ._appender import Appender
+from ._connection import Connection, has_fields
+from ._runtime import Asyncio, Runtime
+from ._stream import AsyncStream
+from ._urls import BUILT_IN, listing_path, locate, root_path, server_url
+
+LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=20)
+"""Each live read holds a connection, so with a limit they would block all appends."""
+
+
+class AsyncBucket:
+    """A bucket of a server, for one event loop. Keep it: it has the connections.
+
+    Failures that can pass are retried for retry_for seconds, and given to on_retry.
+    http is a client with your own TLS, proxy or auth, which you close yourself.
+    """
+
+    def __init__(
+        self,
+        server: str,
+        *,
+        bucket: str = BUILT_IN,
+        token: str | None = None,
+        retry_for: float = 60,
+        on_retry: Callable[[Exception], object] | None = None,
+        http: httpx.AsyncClient | None = None,
+    ) -> None:
+        runtime = Asyncio(http or httpx.AsyncClient(limits=LIMITS))
+        self._open(runtime, http is None, server, bucket, token, retry_for, on_retry)
+
+    def _open(
+        self,
+        runtime: Runtime,
+        owns_http: bool,
+        server: str,
+        bucket: str,
+        token: str | None,
+        retry_for: float,
+        on_retry: Callable[[Exception], object] | None,
+    ) -> None:
+        url = server_url(server)
+        self._connection = Connection(runtime, url, token, retry_for, on_retry)
+        self._root, self._listing = root_path(bucket), listing_path(bucket)
+        self._appender, self._owns_http = Appender(), owns_http
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        """Close the connections."""
+        if self._owns_http:
+            await self._connection.runtime.close()
+
+    def stream(self, name: str) -> AsyncStream:
+        """Return a stream, which need not exist. The name is not percent-encoded."""
+        return AsyncStream(self._connection, self._appender, self._root, name)
+
+    def stream_at(self, url: str) -> AsyncStream:
+        """Return a stream of this server by its URL, signed URL or path."""
+        connection = self._connection
+        path, _, query = url.removeprefix(connection.server).partition("?")
+        if not path.startswith("/"):
+            raise ValueError(f"the stream is not on {connection.server}")
+        if tokens := parse_qs(query).get("token"):
+            connection = replace(connection, token=tokens[0])
+        return AsyncStream(connection, self._appender, *locate(path))
+
+    async def streams(
+        self, prefix: str = "", *, deleted: bool = False
+    ) -> AsyncGenerator[dict[str, Any], None]:
+        """Yield the entries of the listing, in the order of their stream_id.
+
+        With deleted, they are the deleted or expired streams that forks still read.
+        """
+        query = {"prefix": prefix} | ({"deleted": "true"} if deleted else {})
+        while True:
+            request = self._connection.build("GET", self._listing, query=query)
+            page = (
+                await self._connection.request(request, has_fields("streams"))
+            ).json()
+            for entry in page["streams"]:
+                if deleted and entry["status"].lower() != "deleted":
+                    raise RuntimeError("listing deleted streams needs a server of 0.8")
+                yield entry
+            if not page["has_more"]:
+                return
+            query["after"] = page["next_cursor"]

@@ -1,0 +1,171 @@
+"""Sends requests with a credential, and retries them."""
+
+import logging
+import math
+import random
+import re
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import httpx
+
+from ._errors import (
+    FAILURES,
+    ForeignAnswerError,
+    UnavailableError,
+    UrsulaError,
+    describe,
+    is_lasting,
+    refusal,
+)
+from ._runtime import Runtime
+
+log = logging.getLogger("ursula")
+
+TIMEOUT = 45.0
+"""The seconds for which a server may be silent."""
+
+Proof = Callable[[httpx.Response], bool]
+"""Reports whether a successful response is the server's answer to the request."""
+
+
+def has_offset(response: httpx.Response) -> bool:
+    return "Stream-Next-Offset" in response.headers
+
+
+def has_fields(*names: str) -> Proof:
+    """Return the proof of an answer that is a JSON object."""
+
+    def proof(response: httpx.Response) -> bool:
+        try:
+            body = response.json()
+        except ValueError:
+            return False
+        return isinstance(body, dict) and all(name in body for name in names)
+
+    return proof
+
+
+class Stopwatch:
+    """Also counts a suspension of the machine, which the monotonic clock omits."""
+
+    def __init__(self) -> None:
+        self._monotonic, self._wall = time.monotonic(), time.time()
+
+    def seconds(self) -> float:
+        return max(time.monotonic() - self._monotonic, time.time() - self._wall)
+
+
+@dataclass(frozen=True)
+class Connection:
+    runtime: Runtime
+    server: str
+    token: str | None
+    retry_for: float
+    on_retry: Callable[[Exception], object] | None
+
+    def __post_init__(self) -> None:
+        # The error of httpx would put the token into logs.
+        if self.token is not None and not re.fullmatch(r"[!-~]+", self.token):
+            raise ValueError("a token is printable ASCII without spaces or line ends")
+        if not self.retry_for >= 0:
+            raise ValueError("retry_for is a number of seconds from 0 on")
+
+    def build(
+        self,
+        method: str,
+        path: str,
+        headers: Mapping[str, object] | None = None,
+        query: Mapping[str, str | int] | None = None,
+        body: bytes | None = None,
+        timeout: float = TIMEOUT,
+    ) -> httpx.Request:
+        """Return a request. Headers with the value None are left out."""
+        given = {
+            "Authorization": self.token and f"Bearer {self.token}",
+            **(headers or {}),
+        }
+        return self.runtime.http.build_request(
+            method,
+            self.server + path,
+            params=query,
+            headers={name: str(v) for name, v in given.items() if v is not None},
+            content=body,
+            timeout=timeout,
+        )
+
+    async def once(self, request: httpx.Request, proof: Proof) -> httpx.Response:
+        """Return the successful response to one attempt, or raise one of FAILURES."""
+        # A redirect could turn a write into a read, whose success proves nothing.
+        options: dict[str, Any] = {
+            "follow_redirects": request.method in ("GET", "HEAD")
+        }
+        if "Authorization" in request.headers:
+            options["auth"] = None  # or the client's would replace a lease's token
+        response = await self.runtime.send(request, **options)
+        if not response.is_success:
+            raise refusal(response)
+        if not proof(response):
+            raise ForeignAnswerError(
+                f"{request.method} {request.url.path}: a web page or a proxy has"
+                f" answered with {response.status_code} in the place of the server"
+            )
+        return response
+
+    async def request(
+        self, request: httpx.Request, proof: Proof, endless: bool = False
+    ) -> httpx.Response:
+        """Retry a request that is harmless to repeat."""
+        retries = Retries(self, math.inf if endless else self.retry_for)
+        while True:
+            try:
+                return await self.once(request, proof)
+            except FAILURES as error:
+                if is_lasting(error):
+                    raise
+                if not await retries.pause(error):
+                    raise retries.exhausted(error) from error
+
+
+class Retries:
+    """One series of failures: it reports their causes, and pauses between them."""
+
+    def __init__(self, connection: Connection, limit: float) -> None:
+        self._connection, self._limit = connection, limit
+        self._warned, self._pause = False, 0.1
+        self.watch = Stopwatch()
+
+    def report(self, error: Exception) -> None:
+        if hook := self._connection.on_retry:
+            hook(error)
+        elif not self._warned:
+            self._warned = True
+            log.warning(
+                "retrying %s after %s", self._connection.server, describe(error)
+            )
+
+    async def pause(self, error: Exception) -> bool:
+        """Wait for the next attempt, or return False if the time is up."""
+        seconds = max(self._pause * random.uniform(0.5, 1), _retry_after(error))
+        self._pause = min(2 * self._pause, 5)
+        if self.watch.seconds() + seconds >= self._limit:
+            return False
+        self.report(error)
+        await self._connection.runtime.sleep(seconds)
+        return True
+
+    def exhausted(self, error: Exception) -> UnavailableError:
+        server, seconds = self._connection.server, self.watch.seconds()
+        return UnavailableError(
+            f"gave up on {server} after {seconds:.0f} s: {describe(error)}"
+        )
+
+
+def _retry_after(error: Exception) -> float:
+    """A maintenance page may ask for a pause that outlasts the outage."""
+    text = (
+        error.headers.get("Retry-After", "") if isinstance(error, UrsulaError) else ""
+    )
+    return min(float(text), 30) if text.isdecimal() else 0

@@ -1,0 +1,59 @@
+"""The ways in which a call fails, and which of them are lasting."""
+
+import httpx
+
+
+class UrsulaError(Exception):
+    """A refusal. The code, such as "bucket-full", is empty for a proxy and for HEAD."""
+
+    def __init__(
+        self, status: int, code: str, detail: str, headers: httpx.Headers | None = None
+    ) -> None:
+        super().__init__(status, code, detail)
+        self.status, self.code, self.detail = status, code, detail
+        self.headers = headers or httpx.Headers()
+
+    def __str__(self) -> str:
+        return f"{self.status} {self.code}".strip() + f": {self.detail}"
+
+
+class UnavailableError(Exception):
+    """The retries have ended. An append was not stored. __cause__ is the reason."""
+
+
+class UnknownOutcomeError(Exception):
+    """An append is stored once or not at all. __cause__ is the last failure."""
+
+
+class ForeignAnswerError(Exception):
+    """A successful response that is not the server's, as from a captive portal."""
+
+
+FAILURES = (UrsulaError, ForeignAnswerError, httpx.RequestError)
+"""What one attempt at a request raises."""
+
+
+def refusal(response: httpx.Response) -> UrsulaError:
+    request = response.request
+    code, detail = "", f"{request.method} {request.url.path} {response.text:.200}"
+    if response.headers.get("Content-Type") == "application/problem+json":
+        try:
+            problem = response.json()
+            code, detail = str(problem["code"]), str(problem.get("detail", detail))
+        except (ValueError, KeyError, TypeError):
+            pass  # the status is all that is known
+    return UrsulaError(response.status_code, code, detail.strip(), response.headers)
+
+
+def is_lasting(error: Exception) -> bool:
+    """Report whether repeating the request cannot help."""
+    if not isinstance(error, UrsulaError):
+        return isinstance(error, httpx.LocalProtocolError | httpx.TooManyRedirects)
+    if error.status == 429:
+        return error.code == "bucket-full"
+    return error.status == 501 or (error.status < 500 and error.status != 408)
+
+
+def describe(error: Exception) -> str:
+    """Name the class too, because the timeouts of httpx may have no text."""
+    return f"{type(error).__name__}: {error}".removesuffix(": ")

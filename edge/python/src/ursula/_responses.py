@@ -1,0 +1,91 @@
+"""What reads return."""
+
+import base64
+import json
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, Self
+
+import httpx
+
+from ._json import JSON
+
+LINES = "application/x-ndjson"
+
+
+@dataclass(frozen=True)
+class Batch:
+    """A piece of a stream. A read from its offset continues after it."""
+
+    data: bytes
+    """The bytes. A JSON stream has a line for each message, as its digest covers it."""
+    content_type: str
+    offset: str
+    up_to_date: bool
+    closed: bool
+
+    @cached_property
+    def messages(self) -> list[Any]:
+        """The messages of a JSON stream."""
+        if not self.data:
+            return []
+        if self.content_type == JSON:  # a relay has dropped the header Accept
+            return list(json.loads(self.data))
+        if self.content_type != LINES:
+            raise TypeError(f"a stream of {self.content_type} has data, not messages")
+        # Unlike text, bytes are not split at U+2028.
+        return [json.loads(line) for line in self.data.splitlines()]
+
+    @classmethod
+    def of(cls, response: httpx.Response) -> Self:
+        headers = response.headers
+        return cls(
+            data=response.content,
+            content_type=headers.get("Content-Type", "").partition(";")[0],
+            offset=headers["Stream-Next-Offset"],
+            up_to_date="Stream-Up-To-Date" in headers,
+            closed="Stream-Closed" in headers,
+        )
+
+
+@dataclass(frozen=True)
+class Head:
+    """The state of a stream."""
+
+    content_type: str
+    offset: str
+    """The tail."""
+    closed: bool
+    identity: str | None
+    retained_offset: str | None
+    first_record: int | None
+    """The number of the first message that is not trimmed, in a JSON stream."""
+    next_record: int | None
+    digest: bytes | None
+    """The SHA-256 of the data from digest_start to the tail."""
+    digest_start: str | None
+    forked_from: str | None
+    """The path of a fork's source, for stream_at, if the caller may read that."""
+    fork_offset: str | None
+    """The fork point, as an offset of the source."""
+
+    @classmethod
+    def of(cls, response: httpx.Response) -> Self:
+        get = response.headers.get
+        first, following = get("Stream-Record-First"), get("Stream-Record-Next")
+        algorithm, _, digest = get("Stream-Digest", "").partition("=")
+        return cls(
+            content_type=get("Content-Type", ""),
+            offset=response.headers["Stream-Next-Offset"],
+            closed="Stream-Closed" in response.headers,
+            identity=get("Stream-Identity"),
+            retained_offset=get("Stream-Retained-Offset"),
+            first_record=int(first) if first else None,
+            next_record=int(following) if following else None,
+            digest=base64.b64decode(digest.strip(":"))
+            if algorithm == "sha-256"
+            else None,
+            digest_start=get("Stream-Digest-Start"),
+            forked_from=get("Stream-Forked-From"),
+            fork_offset=get("Stream-Fork-Offset"),
+        )

@@ -1,0 +1,210 @@
+"""The two ways to wait: in an event loop, or by blocking the thread.
+
+All other modules are coroutines that wait only through a Runtime. With Blocking they
+never suspend, so finish runs them without an event loop.
+"""
+
+import asyncio
+import threading
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any, Protocol, TypeVar, cast
+
+import httpx
+
+T = TypeVar("T")
+
+_TRANSFERS = (
+    "send_request_headers",
+    "send_request_body",
+    "receive_response_headers",
+    "receive_response_body",
+)
+
+
+class Event(Protocol):
+    def set(self) -> None: ...
+    def clear(self) -> None: ...
+
+    async def wait(self, seconds: float | None = None) -> None:
+        """Return when the event is set, or after so many seconds."""
+
+
+class Task(Protocol):
+    def cancel(self) -> None: ...
+    async def join(self) -> None: ...
+
+
+class Runtime(Protocol):
+    interrupts: bool
+    """Whether cancelling a task also ends the application's code in it."""
+
+    @property
+    def http(self) -> httpx.Client | httpx.AsyncClient: ...
+
+    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+        """Return the whole response, so that no connection outlives the call."""
+
+    async def sleep(self, seconds: float) -> None: ...
+    async def close(self) -> None: ...
+    def event(self) -> Event: ...
+    def spawn(self, work: Coroutine[Any, Any, None]) -> Task: ...
+
+    async def complete(self, result: object) -> object:
+        """Await what a function of the application has returned, if possible."""
+
+
+class Asyncio:
+    interrupts = True
+
+    def __init__(self, http: httpx.AsyncClient) -> None:
+        self.http = http
+        self._tasks: set[asyncio.Task[Any]] = set()  # the loop has weak references
+
+    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+        """Send in a task of its own, which is cancelled only during a transfer.
+
+        While httpx opens, takes or closes a connection, it can lose a cancellation, or
+        the connection. Its trace tells what it does.
+        """
+        transferring = abandoned = False
+
+        async def trace(event: str, _: object) -> None:
+            nonlocal transferring
+            step, state = event.split(".")[-2:]
+            transferring = state == "started" and step in _TRANSFERS
+            if transferring and abandoned:
+                raise asyncio.CancelledError
+
+        request.extensions["trace"] = trace
+        task = self._start(self.http.send(request, **options))
+        try:
+            await asyncio.wait([task])
+        except asyncio.CancelledError:
+            abandoned = True
+            if transferring:
+                task.cancel()
+            task.add_done_callback(lambda _: task.cancelled() or task.exception())
+            raise
+        return task.result()
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    async def close(self) -> None:
+        await self.http.aclose()
+
+    def event(self) -> Event:
+        return _LoopEvent()
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> Task:
+        return _LoopTask(self._start(work))
+
+    def _start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        task = asyncio.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def complete(self, result: object) -> object:
+        return await result if isinstance(result, Awaitable) else result
+
+
+class _LoopEvent:
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    def clear(self) -> None:
+        self._event.clear()
+
+    async def wait(self, seconds: float | None = None) -> None:
+        try:
+            async with asyncio.timeout(seconds):
+                await self._event.wait()
+        except TimeoutError:
+            pass
+
+
+class _LoopTask:
+    def __init__(self, task: asyncio.Task[None]) -> None:
+        self._task = task
+
+    def cancel(self) -> None:
+        self._task.cancel()
+
+    async def join(self) -> None:
+        await asyncio.wait([self._task])
+
+
+class Blocking:
+    """Its tasks are threads. A cancelled one ends before its next request."""
+
+    interrupts = False
+
+    def __init__(self, http: httpx.Client) -> None:
+        self.http = http
+
+    async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+        await self.sleep(0)
+        return self.http.send(request, **options)
+
+    async def sleep(self, seconds: float) -> None:
+        thread = threading.current_thread()
+        cancelled = thread.cancelled if isinstance(thread, _Thread) else None
+        if (cancelled or threading.Event()).wait(seconds):
+            raise asyncio.CancelledError
+
+    async def close(self) -> None:
+        self.http.close()
+
+    def event(self) -> Event:
+        return _ThreadEvent()
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> Task:
+        return _ThreadTask(work)
+
+    async def complete(self, result: object) -> object:
+        return asyncio.run(result) if isinstance(result, Coroutine) else result
+
+
+class _ThreadEvent:
+    def __init__(self) -> None:
+        self._event = threading.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    def clear(self) -> None:
+        self._event.clear()
+
+    async def wait(self, seconds: float | None = None) -> None:
+        self._event.wait(seconds)
+
+
+class _Thread(threading.Thread):
+    def __init__(self, target: Callable[[], None]) -> None:
+        super().__init__(target=target, daemon=True)
+        self.cancelled = threading.Event()
+
+
+class _ThreadTask:
+    def __init__(self, work: Coroutine[Any, Any, None]) -> None:
+        self._thread = _Thread(lambda: finish(work))
+        self._thread.start()
+
+    def cancel(self) -> None:
+        self._thread.cancelled.set()
+
+    async def join(self) -> None:
+        self._thread.join()
+
+
+def finish(work: Awaitable[T]) -> T:
+    """Run a coroutine whose runtime is Blocking."""
+    try:
+        next(work.__await__())
+    except StopIteration as stop:
+        return cast(T, stop.value)
+    raise RuntimeError("a blocking call has waited for an event loop")

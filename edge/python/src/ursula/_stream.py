@@ -1,0 +1,201 @@
+"""The requests about one stream."""
+
+import json
+from collections.abc import AsyncGenerator, Mapping
+from typing import Any
+
+import httpx
+
+from ._appender import Appender
+from ._connection import Connection, has_fields, has_offset
+from ._errors import UrsulaError
+from ._json import JSON, array, encode
+from ._responses import LINES, Batch, Head
+from ._urls import stream_path
+from ._writer import AsyncWriter
+
+
+class AsyncStream:
+    """One stream, from a bucket's stream or stream_at. Tasks may share it."""
+
+    def __init__(
+        self, connection: Connection, appender: Appender, root: str, name: str
+    ) -> None:
+        self._connection, self._appender = connection, appender
+        self._path = stream_path(root, name)
+        self._attrs_path = stream_path(f"{root}/__ds/attrs", name)
+        self.name, self.url = name, connection.server + self._path
+
+    async def create(
+        self,
+        *,
+        content_type: str = JSON,
+        attrs: Mapping[str, object] | None = None,
+        ttl_seconds: int | None = None,
+    ) -> None:
+        """Create the stream. If it exists with other options, the status is 409."""
+        await self._put({"Content-Type": content_type}, attrs, ttl_seconds)
+
+    async def append(
+        self, *messages: object, close: bool = False, record_match: int | None = None
+    ) -> str:
+        """Store JSON messages exactly once, and return the offset after them.
+
+        With record_match, the stream must have so many messages before.
+        """
+        if not messages:
+            raise ValueError("an append has at least one message")
+        return await self._append(
+            array(map(encode, messages)), JSON, close, record_match
+        )
+
+    async def append_bytes(
+        self, data: bytes, content_type: str, *, close: bool = False
+    ) -> str:
+        """Store bytes exactly once, and return the offset after them."""
+        if not data:
+            raise ValueError("an append has at least one byte")
+        return await self._append(data, content_type, close)
+
+    def writer(self, *, interval: float = 0.1) -> AsyncWriter:
+        """Return a writer that sends an append at most every interval seconds."""
+        return AsyncWriter(self._connection.runtime, self._append, interval)
+
+    async def close(self) -> None:
+        """End the stream, so that it takes no more appends and live reads end."""
+        request = self._connection.build("POST", self._path, {"Stream-Closed": "true"})
+        await self._connection.request(request, _is_done)
+
+    async def delete(self) -> None:
+        """Delete the stream, if it exists."""
+        request = self._connection.build("DELETE", self._path)
+        try:
+            await self._connection.request(request, _is_done)
+        except UrsulaError as error:  # as after a lost response
+            if error.code not in ("stream-not-found", "stream-gone"):
+                raise
+
+    async def read(
+        self,
+        offset: str | None = None,
+        *,
+        record: int | None = None,
+        live: bool = False,
+    ) -> AsyncGenerator[Batch, None]:
+        """Yield batches from the start, an offset or a message's number, to the tail.
+
+        A live read goes on until the stream is closed, and retries without a limit.
+        """
+        if offset is not None and record is not None:
+            raise ValueError("a read begins at an offset or at a record, not at both")
+        query: dict[str, str | int] = {"offset": "-1" if offset is None else offset}
+        if record is not None:
+            query = {"record": record}
+        while True:
+            response = await self._get(query, endless=live)
+            batch = Batch.of(response)
+            if batch.data or batch.closed or "live" not in query:
+                yield batch
+            if batch.closed or (batch.up_to_date and not live):
+                return
+            query = {"offset": batch.offset}
+            if live:
+                query |= {"live": "long-poll", "timeout_ms": 30_000}
+                if cursor := response.headers.get("Stream-Cursor"):
+                    query["cursor"] = cursor
+
+    async def head(self) -> Head:
+        """Return the stream's state."""
+        request = self._connection.build("HEAD", self._path)
+        return Head.of(await self._connection.request(request, has_offset))
+
+    async def attrs(self) -> dict[str, Any]:
+        """Return the title and the metadata."""
+        request = self._connection.build("GET", self._attrs_path)
+        return dict((await self._connection.request(request, has_fields())).json())
+
+    async def set_attrs(self, attrs: Mapping[str, object]) -> None:
+        """Replace all attributes. It takes the permission create."""
+        headers, body = {"Content-Type": JSON}, encode(_checked(attrs))
+        request = self._connection.build("PUT", self._attrs_path, headers, body=body)
+        await self._connection.request(request, _is_done)
+
+    async def fork(
+        self,
+        target: "AsyncStream",
+        *,
+        offset: str | None = None,
+        record: int | None = None,
+        attrs: Mapping[str, object] | None = None,
+        ttl_seconds: int | None = None,
+    ) -> "AsyncStream":
+        """Create the target as a fork of this stream, and return it.
+
+        It inherits all data, or that before an offset, or the messages 0 to record-1.
+        """
+        if target._connection.server != self._connection.server:
+            raise ValueError("a fork is on the server of its source")
+        if record is not None:
+            if offset is not None:
+                raise ValueError("a fork is at an offset or at a record, not at both")
+            offset = await self._offset_of(record)
+        headers = {"Stream-Forked-From": self._path, "Stream-Fork-Offset": offset}
+        await target._put(headers, attrs, ttl_seconds)
+        return target
+
+    async def _offset_of(self, record: int) -> str:
+        """Return the offset before a message. A read gives only that after one."""
+        if record < 0:
+            raise ValueError("messages are numbered from 0")
+        head = await self.head()
+        if record == head.first_record and head.retained_offset:
+            return head.retained_offset
+        response = await self._get({"record": max(record - 1, 0), "max_records": 1})
+        if (count := response.headers["Stream-Record-Next"]) != str(record):
+            raise UrsulaError(400, "record-beyond-tail", f"there are {count} messages")
+        return response.headers["Stream-Next-Offset"]
+
+    async def _get(
+        self, query: Mapping[str, str | int], endless: bool = False
+    ) -> httpx.Response:
+        request = self._connection.build("GET", self._path, {"Accept": LINES}, query)
+        return await self._connection.request(request, has_offset, endless)
+
+    async def _put(
+        self,
+        headers: Mapping[str, object],
+        attrs: Mapping[str, object] | None,
+        ttl_seconds: int | None,
+    ) -> None:
+        text = json.dumps(_checked(attrs), allow_nan=False) if attrs else None  # ASCII
+        headers = {**headers, "Stream-Attrs": text, "Stream-TTL": ttl_seconds}
+        request = self._connection.build("PUT", self._path, headers)
+        await self._connection.request(request, has_offset)
+
+    async def _append(
+        self,
+        body: bytes,
+        content_type: str = JSON,
+        close: bool = False,
+        record_match: int | None = None,
+    ) -> str:
+        headers = {
+            "Content-Type": content_type,
+            "Stream-Closed": "true" if close else None,
+            "Stream-Record-Match": record_match,
+        }
+        answer = await self._appender.append(
+            self._connection, self._path, headers, body
+        )
+        return answer.headers["Stream-Next-Offset"]
+
+
+def _is_done(response: httpx.Response) -> bool:
+    return response.status_code == 204
+
+
+def _checked(attrs: Mapping[str, object]) -> dict[str, object]:
+    """Refuse the fields that the server would drop."""
+    if unknown := sorted(attrs.keys() - {"title", "metadata"}):
+        raise ValueError(f"attributes are a title and metadata; put {unknown} in that")
+    return dict(attrs)

@@ -1,0 +1,143 @@
+"""Gathers small messages, such as a model's tokens, into few appends."""
+
+import math
+import threading
+import time
+from collections.abc import Awaitable, Callable
+from typing import Self
+
+from ._errors import UrsulaError
+from ._json import array, encode
+from ._runtime import Runtime, Task
+
+MAX_WAITING = 256 * 1024
+"""With so many bytes waiting, they are sent at once, and add waits for room."""
+
+
+class AsyncWriter:
+    """Appends messages in order, each once. Use it in a with statement.
+
+    The end of the block stores the rest, also after an exception, but not after a
+    cancellation. Whatever fails, the stream has a prefix of the messages.
+    """
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        append: Callable[[bytes], Awaitable[object]],
+        interval: float,
+    ) -> None:
+        if not 0 <= interval < math.inf:
+            raise ValueError("interval is a number of seconds from 0 on")
+        self._runtime, self._append, self._interval = runtime, append, interval
+        self._task: Task | None = None
+        self._lock = threading.Lock()  # for the fields below; never held during a wait
+        self._changed = runtime.event()  # replaced after each use
+        self._waiting: list[bytes] = []
+        self._size = 0
+        # Counts of messages. Those up to _urgent do not wait for the interval.
+        self._added = self._stored = self._urgent = 0
+        self._ended = False
+        self._failure: BaseException | None = None
+
+    async def __aenter__(self) -> Self:
+        if self._task:
+            raise RuntimeError("a writer is used only once")
+        self._task = self._runtime.spawn(self._run())
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        assert self._task
+        try:
+            with self._lock:
+                self._ended = True
+            if kind is None or issubclass(kind, Exception):
+                await self.flush()
+        finally:
+            self._fail(RuntimeError("the writer has ended"))
+            self._task.cancel()
+            await self._task.join()
+
+    async def add(self, message: object) -> None:
+        """Queue a message. It raises the error of an earlier append."""
+        data = encode(message)
+        while True:
+            with self._lock:
+                if self._failure:
+                    raise self._failure
+                if self._ended or not self._task:
+                    raise RuntimeError("a writer is used inside a with statement")
+                if self._size < MAX_WAITING:
+                    self._waiting.append(data)
+                    self._size += len(data)
+                    self._added += 1
+                    if len(self._waiting) == 1 or self._size >= MAX_WAITING:
+                        self._notify()
+                    return
+                changed = self._changed
+            await changed.wait()
+
+    async def flush(self) -> None:
+        """Return when the messages that were added so far are stored."""
+        with self._lock:
+            count = self._urgent = self._added
+            self._notify()
+        while True:
+            with self._lock:
+                if self._stored >= count:
+                    return
+                if self._failure:
+                    raise self._failure
+                changed = self._changed
+            await changed.wait()
+
+    async def _run(self) -> None:
+        due = -math.inf
+        try:
+            while batch := await self._take(due):
+                due = time.monotonic() + self._interval
+                await self._store(batch)
+        except BaseException as error:  # noqa: BLE001 - add and flush raise it
+            self._fail(error)
+
+    async def _take(self, due: float) -> list[bytes]:
+        """Wait for the next batch. It is empty if the writer has ended."""
+        while True:
+            with self._lock:
+                if self._failure:
+                    return []
+                left = due - time.monotonic() if self._waiting else None
+                hurry = self._urgent > self._stored or self._size >= MAX_WAITING
+                if left is not None and (left <= 0 or hurry):
+                    # The first token does not wait for the upload of others.
+                    count = len(self._waiting) if self._stored else 1
+                    batch, self._waiting = self._waiting[:count], self._waiting[count:]
+                    self._size -= sum(map(len, batch))
+                    self._notify()
+                    return batch
+                changed = self._changed
+            await changed.wait(left)
+
+    async def _store(self, batch: list[bytes]) -> None:
+        """Divide a batch that is refused for its content, to store what precedes that."""
+        try:
+            await self._append(array(batch))
+        except UrsulaError as error:
+            content = error.status == 413 or error.code == "json-too-deep"
+            if len(batch) == 1 or not content:
+                raise
+            await self._store(batch[: len(batch) // 2])
+            await self._store(batch[len(batch) // 2 :])
+        else:
+            with self._lock:
+                self._stored += len(batch)
+                self._notify()
+
+    def _fail(self, error: BaseException) -> None:
+        with self._lock:
+            self._failure = self._failure or error
+            self._notify()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed = self._runtime.event()

@@ -1,0 +1,490 @@
+"""Tests the package in edge/python.
+
+The arguments are a server whose --max-body is 1 MiB, one with --url-key, and that key.
+"""
+
+import asyncio
+import faulthandler
+import gc
+import json
+import sys
+import threading
+import time
+import unittest
+import uuid
+import warnings
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import httpx
+from ursula import (
+    AsyncBucket,
+    Bucket,
+    Stream,
+    UnavailableError,
+    UnknownOutcomeError,
+    UrsulaError,
+    Worker,
+    sign_url,
+)
+
+server, signed_server, secret = sys.argv[1:]
+network = httpx.HTTPTransport()
+client = httpx.Client(transport=network, timeout=None)
+table = json.loads(Path("testdata/refusals.json").read_text())
+Fault = Callable[[httpx.Request], httpx.Response]
+
+
+def forward(request: httpx.Request) -> httpx.Response:
+    """Send a request's stream, as a transport does."""
+    response = network.handle_request(request)
+    response.read()
+    headers = [h for h in response.headers.items() if h[0] != "content-encoding"]
+    return httpx.Response(
+        response.status_code, headers=headers, content=response.content
+    )
+
+
+def lose(request: httpx.Request) -> httpx.Response:
+    forward(request)
+    raise httpx.ReadError("lost")
+
+
+def fail(error: Exception) -> Fault:
+    return mock.Mock(side_effect=error)
+
+
+def answer(status: int, code: str = "") -> Fault:
+    if not code:
+        return lambda _: httpx.Response(status, html="<p>A page</p>")
+    headers = {"Content-Type": "application/problem+json"}
+    return lambda _: httpx.Response(status, headers=headers, json={"code": code})
+
+
+def messages(stream: Stream, **options: Any) -> list[Any]:
+    return [m for batch in stream.read(**options) for m in batch.messages]
+
+
+class Link(httpx.BaseTransport):
+    """Notes requests, and gives the next ones to its faults."""
+
+    def __init__(self) -> None:
+        self.faults: list[Fault] = []
+        self.requests: list[httpx.Request] = []
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        self.requests.append(request)
+        return (self.faults.pop(0) if self.faults else forward)(request)
+
+
+class Case(unittest.TestCase):
+    def setUp(self) -> None:
+        faulthandler.dump_traceback_later(90, exit=True)  # shows where a test hangs
+        self.name, self.link = f"python-{uuid.uuid4()}", Link()
+        self.causes: list[Exception] = []
+        client.put(f"{server}/{self.name}").raise_for_status()
+        self.bucket = self.open(on_retry=self.causes.append)
+        self.stream = self.bucket.stream("a/b c%?")
+        self.stream.create()
+        self.link.requests.clear()
+
+    def open(self, **options: Any) -> Bucket:
+        http = httpx.Client(transport=self.link)
+        return Bucket(server, bucket=self.name, http=http, **options)
+
+    def refused(self, call: Callable[[], object]) -> UrsulaError:
+        with self.assertRaises(UrsulaError) as caught:
+            call()
+        return caught.exception
+
+
+class Retries(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        # Pauses take no time, and move the package's clock.
+        self.clock = self.enterContext(mock.patch("ursula._connection.time"))
+        self.clock.monotonic.return_value = self.clock.time.return_value = 0
+        self.bucket = self.open(on_retry=self.causes.append)
+        self.stream = self.bucket.stream(self.stream.name)
+
+        async def sleep(_: object, seconds: float) -> None:
+            self.clock.monotonic.return_value += seconds
+
+        self.enterContext(mock.patch("ursula._runtime.Blocking.sleep", sleep))
+
+    def test_answers_follow_the_table(self) -> None:
+        calls: list[Callable[[], object]] = [
+            self.stream.create,
+            self.stream.head,
+            lambda: self.stream.append(1),
+            lambda: next(self.stream.read("now", live=True)),
+        ]
+        for case in table["answers"]:
+            for number, call in enumerate(calls):
+                with self.subTest(case["name"], call=number):
+                    self.link.faults = [answer(case["status"], case["code"])]
+                    self.link.requests.clear()
+                    self.causes.clear()
+                    if case["lasting"]:
+                        self.causes.append(self.refused(call))
+                    else:
+                        call()
+                    (cause,) = self.causes
+                    assert isinstance(cause, UrsulaError)
+                    self.assertEqual(cause.status, case["status"])
+                    self.assertEqual(cause.code, case["code"])
+                    self.assertEqual(len(self.link.requests), 2 - case["lasting"])
+
+    def test_the_worker_follows_the_table(self) -> None:
+        for case in table["answers"]:
+            with self.subTest(case["name"]):
+                self.link.faults = [answer(case["status"], case["code"])]
+                bucket = self.open(on_retry=mock.Mock(side_effect=InterruptedError))
+                with self.assertRaises(
+                    UrsulaError if case["lasting"] else InterruptedError
+                ):
+                    Worker(bucket, "w", "*", print).run()
+
+    def test_transport_failures_follow_the_table(self) -> None:
+        errors = {
+            "connection-refused": httpx.ConnectError("refused"),
+            "connection-reset": httpx.ReadError("reset"),
+            "body-cut": httpx.RemoteProtocolError("incomplete"),
+            "untrusted-certificate": httpx.ConnectError("CERTIFICATE_VERIFY_FAILED"),
+            "timeout": httpx.ReadTimeout(""),
+        }
+        for case in table["transport"]:
+            self.assertFalse(case["lasting"])
+            self.link.faults = [fail(errors[case["name"]])]
+            self.stream.append(case["name"])
+            self.assertIs(self.causes.pop(), errors[case["name"]])
+
+    def test_without_a_hook_it_warns_once_and_names_the_cause(self) -> None:
+        stream = self.open().stream("s")
+        calls: list[Callable[[], object]] = [stream.create, lambda: stream.append(1)]
+        for call in calls:
+            self.link.faults = [fail(httpx.ConnectError("untrusted"))] * 100
+            with (
+                self.assertLogs("ursula") as logs,
+                self.assertRaisesRegex(UnavailableError, "ConnectError: untrusted"),
+            ):
+                call()
+            (line,) = logs.output
+            self.assertIn("untrusted", line)
+
+    def test_a_live_read_outlasts_any_outage(self) -> None:
+        batches = self.stream.read(live=True)
+        self.stream.append(1)
+        self.assertEqual(next(batches).messages, [1])
+        self.stream.append(2, close=True)
+        self.link.faults = [lose, *[answer(503)] * 200]
+        self.assertEqual([batch.messages for batch in batches], [[2]])
+
+    def test_a_web_page_is_no_acknowledgement(self) -> None:
+        self.link.faults = [answer(200), lose]
+        self.stream.append(1)
+        self.assertEqual(messages(self.stream), [1])
+
+    def test_a_lost_response_changes_no_result(self) -> None:
+        self.link.faults = [lose]
+        self.stream.append(1, record_match=0)
+        self.link.faults = [lose]
+        fork = self.stream.fork(self.bucket.stream("fork"))
+        self.link.faults = [lose]
+        self.stream.append(2, close=True)
+        self.assertEqual((messages(self.stream), messages(fork)), ([1, 2], [1]))
+        self.link.faults = [lose]
+        fork.delete()
+
+    def test_a_refusal_after_a_lost_response_settles_only_conflicts(self) -> None:
+        self.link.faults = [lose, answer(401, "unauthenticated")]
+        with self.assertRaisesRegex(UnknownOutcomeError, "401"):
+            self.stream.append(1)
+        self.link.faults = [answer(503)]
+        error = self.refused(lambda: self.stream.append(2, record_match=0))
+        self.assertEqual(error.code, "record-mismatch")
+        self.stream.append(3)
+        self.assertEqual(messages(self.stream), [1, 3])
+
+    def test_no_retry_arrives_after_the_producer_may_be_forgotten(self) -> None:
+        def suspend(request: httpx.Request) -> httpx.Response:
+            self.clock.time.return_value = 120
+            return forward(request)
+
+        self.link.faults = [answer(503), suspend]
+        with self.assertRaisesRegex(UnknownOutcomeError, "too late"):
+            self.stream.append(1)
+        self.assertEqual(messages(self.stream), [])
+
+    def test_an_abandoned_append_cannot_follow_the_next(self) -> None:
+        self.stream.append(1)
+        self.link.faults = [mock.Mock(side_effect=KeyboardInterrupt)]
+        with self.assertRaises(KeyboardInterrupt):
+            self.stream.append("late")
+        late = self.link.requests[-1]
+        self.stream.append(2)
+        self.assertEqual(forward(late).status_code, 403)
+        self.assertEqual(messages(self.stream), [1, 2])
+
+
+class Streams(Case):
+    def test_any_text_comes_back(self) -> None:
+        values = ["done \ud83d", "\\\ude80", "a\u2028b\x85c\r\n", "é🚀", [1], None]
+        self.stream.append(*values, close=True)
+        self.assertEqual(messages(self.stream, live=True), values)
+        self.assertEqual(messages(self.stream, record=4), values[4:])
+
+    def test_bytes(self) -> None:
+        stream = self.bucket.stream("bytes")
+        stream.create(content_type="text/plain")
+        stream.append_bytes(b"a\r\n", "text/plain", close=True)
+        (batch,) = stream.read(live=True)
+        self.assertEqual(batch.data, b"a\r\n")
+        self.assertRaises(TypeError, lambda: batch.messages)
+
+    def test_a_full_bucket_raises_at_once(self) -> None:
+        client.put(f"{server}/{self.name}-full", json={"max_bytes": 100})
+        stream = self.bucket.stream_at(f"/{self.name}-full/chat")
+        stream.create()
+        self.assertEqual(
+            self.refused(lambda: stream.append("x" * 999)).code, "bucket-full"
+        )
+        self.assertEqual(self.causes, [])
+
+    def test_a_stream_that_was_replaced_takes_appends_and_refuses_offsets(self) -> None:
+        offset = self.stream.append(1)
+        self.stream.delete()
+        self.stream.create()
+        self.stream.append(2)
+        self.assertEqual(messages(self.stream), [2])
+        self.assertEqual(
+            self.refused(lambda: next(self.stream.read(offset))).status, 410
+        )
+
+    def test_threads_share_a_stream(self) -> None:
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(self.stream.append, range(64)))
+        self.assertEqual(sorted(messages(self.stream)), list(range(64)))
+
+    def test_a_forked_process_has_its_own_producers(self) -> None:
+        self.stream.append(1)
+        with mock.patch("os.getpid", return_value=-1):
+            self.stream.append(2)
+        self.assertEqual(len({r.headers["Producer-Id"] for r in self.link.requests}), 2)
+
+    def test_attributes(self) -> None:
+        stream = self.bucket.stream("attrs")
+        stream.create(attrs={"title": "é🚀"})
+        self.assertEqual(stream.attrs(), {"title": "é🚀"})
+        stream.set_attrs({"metadata": {"a": 1}})
+        self.assertEqual(stream.attrs(), {"metadata": {"a": 1}})
+
+    def test_forks(self) -> None:
+        offset = self.stream.append(0)
+        self.stream.append(1, 2)
+        for n in range(4):
+            fork = self.stream.fork(self.bucket.stream(f"at{n}"), record=n)
+            self.assertEqual(messages(fork), list(range(n)))
+        for n in 4, 5:
+            with self.assertRaisesRegex(UrsulaError, "record-beyond-tail"):
+                self.stream.fork(self.bucket.stream("beyond"), record=n)
+        head = self.stream.fork(self.bucket.stream("offset"), offset=offset).head()
+        self.assertEqual((head.next_record, head.fork_offset), (1, offset))
+        self.assertEqual(
+            self.bucket.stream_at(head.forked_from or "").url, self.stream.url
+        )
+        self.assertEqual(list(self.bucket.streams(deleted=True)), [])
+        self.stream.delete()
+        (entry,) = self.bucket.streams(deleted=True)
+        self.assertEqual(entry["stream_id"], self.stream.name)
+        self.assertIn("offset", entry["forks"])
+
+    def test_listings_have_pages_and_notice_an_old_server(self) -> None:
+        self.bucket.stream("z").create()
+
+        def one(request: httpx.Request) -> httpx.Response:
+            request.url = request.url.copy_remove_param("deleted").copy_add_param(
+                "limit", 1
+            )
+            return forward(request)
+
+        self.link.faults = [one]
+        names = [entry["stream_id"] for entry in self.bucket.streams()]
+        self.assertEqual(names, [self.stream.name, "z"])
+        self.link.faults = [one]
+        with self.assertRaisesRegex(RuntimeError, "0.8"):
+            next(self.bucket.streams(deleted=True))
+
+    def test_signed_urls(self) -> None:
+        bucket = Bucket(signed_server, http=client)
+        url = sign_url(signed_server, secret, name="u/é 1", may=["create", "append"])
+        bucket.stream_at(url).create()
+        bucket.stream_at(url).append(1)
+        self.assertEqual(self.refused(bucket.stream_at(url).head).status, 403)
+        self.assertEqual(self.refused(bucket.stream("u/é 1").head).status, 401)
+        self.assertEqual(
+            client.get(sign_url(signed_server, secret, name="u/é 1")).json(), [1]
+        )
+        url = sign_url(signed_server, secret, prefix="u/", subject="ann")
+        with client.stream("GET", url) as response:
+            self.assertEqual(response.status_code, 200)
+        # The token is accepted for its bucket, which does not exist.
+        url = sign_url(signed_server, secret, bucket="docs", name="a", may=["create"])
+        self.assertEqual(self.refused(bucket.stream_at(url).create).status, 404)
+
+    def test_bad_input_sends_nothing(self) -> None:
+        calls: list[Callable[[], object]] = [
+            lambda: Bucket("localhost:4437", http=client),
+            lambda: Bucket(server, bucket="a/b", http=client),
+            lambda: Bucket(server, token="a\n", http=client),
+            lambda: self.bucket.stream("a/../b"),
+            lambda: self.bucket.stream("__ds/streams"),
+            lambda: self.bucket.stream_at(f"{server}0/v1/stream/a"),
+            lambda: self.stream.append(),
+            lambda: self.stream.append(float("nan")),
+            lambda: self.stream.set_attrs({"colour": 1}),
+            lambda: self.stream.fork(self.bucket.stream("f"), record=-1),
+            lambda: self.stream.fork(self.bucket.stream("f"), record=1, offset="now"),
+            lambda: sign_url(server, "short", name="a"),
+            lambda: sign_url(server, secret, prefix=""),
+            lambda: sign_url(server, secret, name="a", prefix="a"),
+        ]
+        for call in calls:
+            self.assertRaises(ValueError, call)
+        self.assertEqual(self.link.requests, [])
+
+
+class Writers(Case):
+    def test_the_first_token_goes_at_once_and_the_others_together(self) -> None:
+        self.link.faults = [lose]
+        with self.stream.writer(interval=3600) as writer:
+            writer.add(0)
+            while len(self.link.requests) < 2:
+                time.sleep(0.01)
+            for n in range(1, 1000):
+                writer.add(n)
+        self.assertEqual(len(self.link.requests), 3)
+        self.assertEqual(messages(self.stream), list(range(1000)))
+        self.assertRaises(RuntimeError, writer.add, 1)
+
+    def test_a_pause_of_the_model_holds_nothing_back(self) -> None:
+        batches = self.stream.read(live=True)
+        next(batches)
+        with self.stream.writer(interval=0.02) as writer:
+            for n in range(3):
+                writer.add(n)
+                self.assertEqual(next(batches).messages, [n])
+
+    def test_an_exception_stores_what_came_before(self) -> None:
+        with self.assertRaises(KeyError), self.stream.writer(interval=3600) as writer:
+            writer.add(1)
+            writer.add(2)
+            raise KeyError
+        self.assertEqual(messages(self.stream), [1, 2])
+
+    def test_a_refused_message_leaves_all_before_it_and_none_after(self) -> None:
+        with (
+            self.assertRaisesRegex(UrsulaError, "413"),
+            self.stream.writer(interval=3600) as writer,
+        ):
+            for message in 1, 2, 3, "x" * 2**20, 4:
+                writer.add(message)
+        self.assertEqual(messages(self.stream), [1, 2, 3])
+
+    def test_an_outage_bounds_the_memory_and_an_interrupt_ends_the_thread(self) -> None:
+        self.link.faults = [answer(503)] * 1000
+        threads, added = threading.active_count(), 0
+        with self.assertRaises(KeyboardInterrupt), self.stream.writer() as writer:
+            wait = mock.patch("ursula._runtime._ThreadEvent.wait")
+            writer.add(0)
+            while not self.causes:
+                time.sleep(0.01)
+            with wait as waiting:
+                waiting.side_effect = KeyboardInterrupt
+                for added in range(1000):
+                    writer.add("x" * 1022)
+        self.assertEqual((added, threading.active_count()), (256, threads))
+
+
+class Cancellations(Case):
+    """Cancels a task after each number of turns of the loop, behind a relay."""
+
+    def cancel_everywhere(self, work: Callable[[Any, int], Any]) -> list[Any]:
+        connections: set[asyncio.StreamWriter] = set()
+        target = httpx.URL(server)
+
+        async def copy(source: asyncio.StreamReader, to: asyncio.StreamWriter) -> None:
+            with suppress(OSError):
+                while data := await source.read(65536):
+                    to.write(data)
+            to.close()
+
+        async def relay(
+            reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+        ) -> None:
+            connections.add(writer)
+            back, out = await asyncio.open_connection(target.host, target.port)
+            await asyncio.gather(copy(reader, out), copy(back, writer))
+            connections.remove(writer)
+
+        async def main() -> None:
+            # Without idle connections, each one that stays open is a leak.
+            limits = httpx.Limits(max_keepalive_connections=0)
+            async with (
+                await asyncio.start_server(relay, "127.0.0.1", 0) as listener,
+                httpx.AsyncClient(limits=limits) as http,
+            ):
+                url = f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
+                bucket = AsyncBucket(url, bucket=self.name, http=http)
+                stream = bucket.stream(self.stream.name)
+                for turns in range(80):
+                    task = asyncio.create_task(work(stream, turns))
+                    for _ in range(turns):
+                        await asyncio.sleep(0)
+                    cancelled = task.cancel()
+                    await asyncio.wait([task])
+                    self.assertEqual(task.cancelled(), cancelled, turns)
+                    await stream.append(["next", turns])
+                while connections or len(asyncio.all_tasks()) > 1:
+                    await asyncio.sleep(0.01)
+
+        # A socket that only the garbage collector closes counts too.
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always", ResourceWarning)
+            asyncio.run(main())
+            gc.collect()
+        self.assertEqual([str(warning.message) for warning in caught], [])
+        stored = messages(self.stream)
+        self.assertEqual([n for kind, n in stored if kind == "next"], list(range(80)))
+        order = [(n, kind) for kind, n in stored]
+        self.assertEqual(order, sorted(set(order)))
+        return stored
+
+    def test_an_append(self) -> None:
+        self.cancel_everywhere(lambda stream, n: stream.append(["cancelled", n]))
+
+    def test_a_live_read(self) -> None:
+        async def read(stream: Any, _: int) -> None:
+            async for _batch in stream.read("now", live=True):
+                pass
+
+        self.cancel_everywhere(read)
+
+    def test_a_writer(self) -> None:
+        async def write(stream: Any, n: int) -> None:
+            async with stream.writer(interval=0) as writer:
+                for kind in "abc":
+                    await writer.add([kind, n])
+                    await asyncio.sleep(0)
+
+        stored = self.cancel_everywhere(write)
+        for turns in range(80):
+            kinds = "".join(kind for kind, n in stored if n == turns and kind != "next")
+            self.assertTrue("abc".startswith(kinds), kinds)
+
+
+unittest.main(argv=sys.argv[:1])
