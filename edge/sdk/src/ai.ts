@@ -1,12 +1,14 @@
 // Resumable answers for the Vercel AI SDK. Each answer is one JSON stream of the AI SDK's UI message chunks. See docs/use/ai-chat.md.
 //
-// The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can start over after any failure and skip
-// what it has, and it can tell a complete answer from a cut one.
+// The writer numbers the chunks, adds heartbeats, and marks the last one. So a reader can go on after any failure without
+// a gap or a repeat, and it can tell a complete answer from a cut one.
 import { closeIfAbandoned, closeIfStale } from "./answer/abandoned.js";
 import { Backend, type BackendOptions, type Question } from "./answer/backend.js";
+import { Exchange, type Recent } from "./answer/exchange.js";
 import { type Chunk, heartbeatMs, type Mark, markType, type Stored } from "./answer/format.js";
-import { Reader, type ResumeOptions } from "./answer/reader.js";
-import { answerHeader, answerOf, type ChatRequest, withAnswer } from "./answer/request.js";
+import { asContinued, type Fields } from "./answer/message.js";
+import type { Reconnect, ResumeOptions } from "./answer/reader.js";
+import { answerHeader, answerOf, type ChatRequest } from "./answer/request.js";
 import { Gatherer } from "./answer/gatherer.js";
 import type { Cancel, Stream } from "./index.js";
 
@@ -17,19 +19,20 @@ const failed: Stored = { type: "error", errorText: "The answer failed.", last: t
 /** The chunks whose `delta` a user reads. The first of each type is sent at once. */
 const textTypes = ["text-delta", "reasoning-delta"];
 
-/** Pages without HTTPS have no `crypto.randomUUID`. */
-const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
-
-/** Returns a copy of a chunk of the source. Throws if it is no plain object, or if a reader would take it for the writer's own. */
-function checked(value: unknown): Chunk {
+/**
+ * Returns a copy of a chunk of the source, or nothing for the first chunk, the heartbeats and the regular end of a stored answer.
+ * Throws if it is no plain object, or if a reader would take it for the writer's own.
+ */
+function checked(value: unknown): Stored | undefined {
   const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
   if (kind !== "Object") {
     throw new TypeError(`a chunk must be an object such as {type: "text-delta", id, delta}, not ${kind}: pass result.toUIMessageStream(), not textStream or a response's body`);
   }
   const chunk: Stored & { toJSON?: unknown } = { ...(value as Chunk) };
   if (chunk.type !== (value as Chunk).type || typeof chunk.toJSON === "function") throw new TypeError("a chunk must not inherit its type or have its own toJSON: pass a plain object");
+  if (chunk.type === markType && typeof (chunk.data as Partial<Mark> | null | undefined)?.answer === "string") return undefined;
   if (chunk.type === markType) throw new TypeError(`the chunk type "${markType}" is reserved: choose another`);
-  if (chunk.last) throw new TypeError('the field "last" of a chunk is reserved: rename it, or move it into the data of a data part');
+  if (chunk.last && chunk.type !== "error") throw new TypeError('the field "last" of a chunk is reserved: rename it, or move it into the data of a data part');
   return chunk;
 }
 
@@ -39,7 +42,15 @@ export interface WriteOptions extends Cancel {
    * The first text, the first reasoning, the last chunk and 256 Ki waiting characters do not wait for it.
    */
   gatherMs?: number;
+  /**
+   * The chat's UI messages, as for `originalMessages`. A chat with tools needs them: a follow-up then stores the message that it continues,
+   * with the tools' results and approvals, so that a reload gets the whole message.
+   */
+  messages?: readonly { role: string }[];
 }
+
+/** Starts an answer's generation. The signal aborts when the writer has ended. */
+export type Generate = (signal: AbortSignal) => ReadableStream<Chunk> | PromiseLike<ReadableStream<Chunk>>;
 
 /**
  * Writes an answer, such as `streamText(…).toUIMessageStream()`, to an empty JSON stream, and closes the stream. Each chunk is
@@ -47,15 +58,19 @@ export interface WriteOptions extends Cancel {
  * chunks before it and an error chunk without the details. Then, and if an append is refused or the signal aborts, the source is
  * cancelled, and the promise rejects.
  *
+ * A function is called only once this call is the stream's writer, so a repeated request starts no model and no tool.
+ *
  * To stop an answer from anywhere, close its stream: within 2 s and `gatherMs`, the call rejects with the code `stream-closed`.
  * If the answer is open and has had another writer, the code is `record-mismatch`. After an abort the stream stays open.
  */
-export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk>, { gatherMs = 100, signal }: WriteOptions = {}): Promise<void> {
+export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> | Generate, { gatherMs = 100, messages, signal }: WriteOptions = {}): Promise<void> {
   // A longer interval would hold back heartbeats, and readers would take the writer for dead.
   if (!(Number.isFinite(gatherMs) && gatherMs >= 0 && gatherMs <= heartbeatMs)) throw new TypeError("gatherMs must be a number from 0 to 2000, the interval of heartbeats");
+  if (messages !== undefined && Object.prototype.toString.call(messages) !== "[object Array]") throw new TypeError("messages must be the array of the chat's UI messages");
+  const continues = messages && (asContinued(messages.at(-1)) ?? null);
   const answer = new URL(stream.url).pathname.split("/").at(-1) ?? "";
   const mark: Stored = { type: markType, transient: true, data: { answer } };
-  const reader = source.getReader();
+  let reader = typeof source === "function" ? undefined : source.getReader();
   let beats = 0;
   const beat = (): string => JSON.stringify({ ...mark, data: { answer, beat: ++beats } satisfies Mark, seq: 0 });
   const gatherer = new Gatherer(stream, gatherMs, JSON.stringify(failed), beat, signal);
@@ -66,15 +81,28 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk>,
     seq++;
     gatherer.add(text, { urgent: Boolean(chunk.delta) && unseen.delete(chunk.type), last: chunk.last });
   };
-  const cancel = (): void => void reader.cancel().catch(() => undefined);
+  const cancel = (): void => void reader?.cancel().catch(() => undefined);
   gatherer.stopped.addEventListener("abort", cancel);
   const heartbeat = setInterval(() => {
     if (!gatherer.sending && !gatherer.stopped.aborted) add(mark);
   }, heartbeatMs);
   try {
-    add(mark);
+    add({ ...mark, data: { answer, continues } satisfies Mark });
+    if (!reader) {
+      await gatherer.flush();
+      reader = (await (source as Generate)(gatherer.stopped)).getReader();
+      gatherer.stopped.throwIfAborted();
+    }
     for (let next; !(next = await reader.read()).done; ) {
-      add(checked(next.value));
+      const chunk = checked(next.value);
+      if (!chunk) continue;
+      // Follow-ups are named by their message's ID, so every page must get the same.
+      if (messages && chunk.type === "start") (chunk as Fields).messageId = continues?.id ?? (chunk as Fields).messageId ?? answer;
+      add(chunk);
+      if (chunk.last) {
+        cancel();
+        return;
+      }
       if (gatherer.full) await gatherer.flush();
     }
     add({ ...mark, last: true });
@@ -95,34 +123,41 @@ export interface Transport<Send extends ChatRequest, C extends Chunk> {
   reconnectToStream: (request: ChatRequest) => Promise<ReadableStream<C> | null>;
 }
 
+function transportOf<Send extends ChatRequest, C extends Chunk>(post: (request: Send) => Promise<ReadableStream<Chunk>>, reconnect: Reconnect, options: ResumeOptions): Transport<Send, C> {
+  const recent: Recent = { named: null };
+  return {
+    resumeStreamIsReplay: true,
+    async reconnectToStream(request) {
+      recent.named = answerOf(request) ?? recent.named;
+      return (await new Exchange(reconnect, request, options).resume()) as ReadableStream<C> | null;
+    },
+    async sendMessages(request) {
+      return (await new Exchange(reconnect, request, options).send(post, recent)) as ReadableStream<C>;
+    },
+  };
+}
+
 /**
  * Wraps the transport of `@durable-streams/aisdk-transport`, for answers that `writeAnswer` writes. When a connection breaks or
  * falls silent, or its URL expires, it asks the backend for a new URL and continues after the last chunk that it delivered. An
  * answer ends without an error only if it is complete. One that was closed early ends with the error chunk "The answer was stopped."
  *
  * Requests name their answer in the header `Answer-Id`. A new answer gets a random ID, unless the request has that header.
- * The AI SDK sends a question's headers again with the results of client-side tools. That follow-up is a new answer, with a random ID.
+ * The follow-up with the results or approvals of tools is a new answer, whose ID derives from its message. A resume includes the follow-ups.
  */
 export function resumable<Send extends ChatRequest, C extends Chunk>(transport: Transport<Send, C>, options: ResumeOptions = {}): Transport<Send, C> {
-  const reader = (request: ChatRequest): Reader<C> => new Reader((again) => transport.reconnectToStream(again), request, options);
-  let named: string | null = null; // the ID that the application gave with the last request
-  return {
-    resumeStreamIsReplay: true,
-    reconnectToStream: (request) => reader(request).open(),
-    async sendMessages(unnamed) {
-      const followUp = unnamed.messages?.at(-1)?.role === "assistant" && answerOf(unnamed) === named;
-      named = answerOf(unnamed);
-      const request = withAnswer(unnamed, (followUp ? null : named) ?? randomId());
-      return (await reader(request).open((abortSignal) => transport.sendMessages({ ...request, abortSignal }))) as ReadableStream<C>;
-    },
-  };
+  return transportOf((request) => transport.sendMessages(request), (request) => transport.reconnectToStream(request), options);
 }
 
 /**
- * Returns a `resumable` transport for the same backends as the official one, which cannot close a resumed read while the answer is silent.
+ * Returns a `resumable` transport for the same backends as the official one, with the options of the AI SDK's default transport.
+ * It reads in a hidden tab, too, and continues a broken read at its offset.
  * Its `giveUpMs` is five minutes by default, so that a page outlasts an outage, and sees `closeIfStale` end an answer.
  * `C` defaults to a type that every chat accepts. To read the chunks yourself, pass `UIMessageChunk`.
  */
-export function chatTransport<C extends Chunk = never>({ giveUpMs = 300_000, ...options }: BackendOptions & ResumeOptions): Transport<Question, C> {
-  return resumable<Question, C>(new Backend<C>(options), { ...options, giveUpMs });
+export function chatTransport<C extends Chunk = never, M = { id: string; role: string; parts: unknown[] }>(
+  { giveUpMs = 300_000, ...options }: BackendOptions<M> & ResumeOptions = {},
+): Transport<Question, C> {
+  const backend = new Backend(options);
+  return transportOf((request) => backend.sendMessages(request), (request, from) => backend.reconnectToStream(request, from), { ...options, giveUpMs });
 }

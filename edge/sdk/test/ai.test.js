@@ -1,5 +1,6 @@
 // @ursula/sdk/ai. The chat example's tests run it with the AI SDK and the official transport.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { stream as read } from "@durable-streams/client";
@@ -155,6 +156,36 @@ test("a follow-up with a tool's result is a new answer, though it repeats the qu
   assert.match(transport.asked.join(), /^q1,q1,(\w{32}),(?!\1)\w{32},own$/);
 });
 
+test("a follow-up has the same ID in every page, and a new one when it is retried at a backend that resumes nothing", async () => {
+  const asked = [];
+  const backend = { reconnectToStream: async () => null, sendMessages: async ({ headers }) => (asked.push(headers[answerHeader]), streamOf([{ type: "error", last: true }])) };
+  const followUp = (toolCallId, output) => ({ chatId: "c", messages: [{ id: "m", role: "assistant", parts: [{ type: "tool-t", toolCallId, state: "output-available", output }] }] });
+  const page = resumable(backend);
+  for (const [transport, request] of [[resumable(backend), followUp("a", 1)], [page, followUp("a", 2)], [page, followUp("a", 2)], [page, followUp("b", 2)]]) await all(await transport.sendMessages(request));
+  // Pages of later releases must find these follow-ups, so the ID is part of the format.
+  assert.match(asked.join(), /^(a967a90d8c10d92bb2afc5d325ff645d),\1,\1-1,(?!\1)\w{32}$/);
+});
+
+test("a stored answer is a source, whether it is complete or has failed", async () => {
+  const failed = await create(fresh(), json);
+  await assert.rejects(writeAnswer(failed, streamOf(words, new Error("secret"))), /secret/);
+  for (const [stored, want] of [[await written(streamOf(words)), words], [await storedIn(failed), [...words, { type: "error", errorText: "The answer failed." }]]]) {
+    const copy = await written(streamOf(stored));
+    assert.notEqual(copy[0].data.answer, stored[0].data.answer);
+    assert.deepEqual(await all(await resume(scripted(streamOf(copy)))), want);
+  }
+});
+
+test("only the writer of an answer starts its model", async () => {
+  const [stream, signals] = [await create(fresh(), json), []];
+  const generate = (signal) => (signals.push(signal), streamOf(words));
+  const results = await Promise.allSettled([writeAnswer(stream, generate), writeAnswer(stream, generate)]);
+  assert.deepEqual([results.map(({ status }) => status).sort(), signals.map(({ aborted }) => aborted)], [["fulfilled", "rejected"], [true]]);
+  const broken = await create(fresh(), json);
+  await assert.rejects(writeAnswer(broken, () => Promise.reject(new Error("secret"))), /secret/);
+  assert.equal((await storedIn(broken)).at(-1).errorText, "The answer failed.");
+});
+
 test("a failing source ends its answer with an error that has no details", async () => {
   const stream = await create(fresh(), json);
   await assert.rejects(writeAnswer(stream, streamOf(words, new Error("secret"))), /secret/);
@@ -272,4 +303,74 @@ test("chatTransport asks a backend as the official transport does", async () => 
   assert.deepEqual(asked, [["POST", "/chat", "own", '{"n":1,"id":"c","messages":[]}'], ["GET", "/chat/c/stream", "common", undefined]]);
   await assert.rejects(transport.sendMessages({ chatId: "c" }), /refused/);
   await assert.rejects(transport.sendMessages({ chatId: "c" }), /lacks the answer's URL/);
+});
+
+test("chatTransport honours the options of the default transport", async () => {
+  const asked = [];
+  const send = async (url, { headers: { "answer-id": id, ...headers }, body, credentials }) => (asked.push([url, id, headers, body, credentials]), new Response("no", { status: 403 }));
+  const request = { chatId: "c", messages: [], metadata: "m", body: { own: 1 }, headers: { [answerHeader]: "a" } };
+  let tokens = 0;
+  const common = { fetch: send, headers: async () => ({ Key: `k${++tokens}`, None: undefined }), body: () => ({ model: "x" }), credentials: "include" };
+  const prepare = ({ api, id, body, headers, requestMetadata }) => ({ api: `${api}/${id}/${requestMetadata}`, headers: { was: headers.key }, body, credentials: "omit" });
+  for (const transport of [chatTransport({ ...common, api: "/chat?v=1" }), chatTransport({ ...common, prepareSendMessagesRequest: prepare, prepareReconnectToStreamRequest: prepare })]) {
+    for (const method of ["sendMessages", "reconnectToStream"]) await assert.rejects(transport[method](request), { message: "no", status: 403 });
+  }
+  assert.deepEqual(asked, [
+    ["/chat?v=1", "a", { "content-type": json, key: "k1" }, '{"model":"x","own":1,"id":"c","messages":[]}', "include"],
+    ["/chat/c/stream?v=1", "a", { key: "k2" }, undefined, "include"],
+    ["/api/chat/c/m", "a", { "content-type": json, was: "k3" }, '{"model":"x","own":1}', "omit"],
+    ["/api/chat/c/m", "a", { was: "k4" }, undefined, "omit"],
+  ]);
+  assert.throws(() => chatTransport({ fetch, fetchClient: send }), /pass one/);
+  await assert.rejects(chatTransport({ prepareSendMessagesRequest: () => ({ headers: { [answerHeader]: "b" } }) }).sendMessages(request), /must not change/);
+});
+
+test("a lasting refusal ends a resume with its status, and any other is reported, retried and named", async (t) => {
+  const { answers } = JSON.parse(readFileSync(`${process.env.URSULA_TEST_SDK}/../../integration/client/testdata/refusals.json`));
+  const refusal = ({ status, code }) => new Response(code ? JSON.stringify({ code }) : "page", { status, headers: { "Content-Type": code ? "application/problem+json" : "text/html" } });
+  t.mock.method(globalThis, "fetch", async (url) => refusal(answers[new URL(url).pathname.slice(1)]));
+  await Promise.all(answers.flatMap((answer, index) => ["backend", "Ursula"].map(async (from) => {
+    const [{ name, status, code, lasting }, causes] = [answer, []];
+    let requests = 0;
+    const send = async () => (requests++, from === "backend" ? refusal(answer) : new Response(null, { headers: { Location: `${server}/${index}` } }));
+    const error = await chatTransport({ fetch: send, giveUpMs: 0, backoff: { onFailedAttempt: (cause) => causes.push(cause.status) } }).reconnectToStream({ chatId: "c" }).catch((thrown) => thrown);
+    // A stream may be yet to be created, and a URL may have expired on its way.
+    const [retried, renewed] = [!lasting || (from === "Ursula" && code === "stream-not-found"), from === "Ursula" && status === 401];
+    const want = retried ? [status, 2, [status, status]] : renewed ? [status, 2, [status]] : [status, 1, []];
+    assert.deepEqual([retried ? error.cause.status : error.status, requests, causes], want, `${name} from ${from}`);
+    if (retried) assert.match(error.message, new RegExp(`incomplete.*${status}`));
+  })));
+  const warn = t.mock.method(console, "warn", () => {});
+  await assert.rejects(chatTransport({ fetch: () => Promise.reject(new TypeError("untrusted")), giveUpMs: 0 }).reconnectToStream({ chatId: "c" }), /untrusted/);
+  assert.deepEqual(warn.mock.calls.map(({ arguments: [text] }) => text.includes("untrusted")), [true]);
+});
+
+test("chatTransport reads in a hidden tab, continues at its offset, and starts over only if that is gone", async (t) => {
+  globalThis.document = Object.assign(new EventTarget(), { hidden: true, visibilityState: "hidden" });
+  t.after(() => delete globalThis.document);
+  const added = Object.getOwnPropertyDescriptor(globalThis, "navigator") ? undefined : (globalThis.navigator = {});
+  t.after(() => added && delete globalThis.navigator);
+  const [name, real, reads] = [fresh(), fetch, []];
+  let model, cut, gone;
+  const writing = writeAnswer(await create(name, json), new ReadableStream({ start: (controller) => (model = controller) }), { gatherMs: 0 });
+  t.mock.method(globalThis, "fetch", async (url, init) => {
+    const query = new URL(url).searchParams;
+    if (!query.has("token")) return real(url, init);
+    if (query.has("live")) return real(url, { ...init, signal: AbortSignal.any([init.signal, (cut = new AbortController()).signal]) });
+    reads.push(query.get("offset") === "-1" ? "start" : "offset");
+    if (gone && reads.at(-1) === "offset") return new Response('{"code":"offset-gone"}', { status: 410, headers: { "Content-Type": "application/problem+json" } });
+    return real(url, init);
+  });
+  const send = async () => new Response(null, { headers: { Location: await signUrl(server, secret, { name, seconds: 3600 }) } });
+  const page = (await chatTransport({ fetch: send, backoff: { onFailedAttempt() {} } }).reconnectToStream({ chatId: "c" })).values();
+  for (const word of words) {
+    model.enqueue(word);
+    assert.deepEqual((await page.next()).value, word);
+    if (word === words[0] || word === words[3]) continue;
+    await until(() => cut && !cut.signal.aborted);
+    gone = word === words[2];
+    cut.abort(new TypeError("network error"));
+  }
+  model.close();
+  assert.deepEqual([await all(page), await writing, reads], [[], undefined, ["start", "offset", "offset", "start"]]);
 });

@@ -1,9 +1,14 @@
 // A reload of a React chat, with the real useChat.
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { answers, manyParts } from "./answers.js";
 import { replay, textOf } from "./chat.js";
+import { load, serve } from "./devices.js";
 import { launch } from "./engines.js";
+import { Backend, scriptOf, stackOf } from "./tools.js";
 
 test("a reload shows the whole answer after a few updates for each part", async (t) => {
   const browser = await launch();
@@ -15,5 +20,46 @@ test("a reload shows the whole answer after a few updates for each part", async 
     assert.ifError(error);
     assert.equal(characters, textOf(chunks).length);
     assert.ok(updates <= parts + 12);
+  }
+});
+
+test("a chat with tools, whose backend is on another origin, is the same after reloads", async (t) => {
+  const [stack, browser] = [await stackOf("ai"), await launch()];
+  let backend;
+  const other = createServer(async (incoming, outgoing) => {
+    const { method, headers, url } = incoming;
+    const request = new Request(api + url, { method, headers, body: method === "POST" ? await buffer(incoming) : undefined });
+    const response = await stack.withCors(request, () => backend.handle(request));
+    outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(await response.text());
+  }).listen(0, "127.0.0.1");
+  t.after(() => (other.close().closeAllConnections(), browser.close()));
+  await once(other, "listening");
+  const api = `http://127.0.0.1:${other.address().port}`;
+  const site = await serve("tools.page.js", async ({ url }, response) => {
+    if (url === "/stop") return (await backend.stop(), response.end());
+    return url.startsWith("/load") && response.end(JSON.stringify({ id: backend.id, api, ...(await backend.load(url.endsWith("saved"))) }));
+  }, { define: { "process.env.NODE_ENV": '"production"' } });
+  process.env.PAGE_ORIGIN = new URL(site).origin;
+  const page = await (await browser.newContext()).newPage();
+
+  // It reloads while the backend waits before every `period`th step, and once more at the end.
+  async function run(seed, query, period) {
+    const runs = [];
+    let reloading = Promise.resolve();
+    const reload = async () => {
+      runs.push(...backend.received(await page.evaluate(() => window.runs)));
+      await load(page, site + query, "runs");
+    };
+    backend = new Backend(stack, scriptOf(seed), (step) => (reloading = step % period === 3 && period < Infinity ? reloading.then(reload) : reloading));
+    await load(page, site + query, "runs");
+    await page.waitForFunction(() => window.result, undefined, { polling: 20 });
+    if (period < Infinity) await reload();
+    await page.waitForFunction(() => window.result, undefined, { polling: 20 });
+    return backend.outcome(await page.evaluate(() => window.result), [...runs, ...(await page.evaluate(() => window.runs))]);
+  }
+  for (const [seed, query] of [[1, ""], [2, "?saved"]]) {
+    const want = await run(seed, query, Infinity);
+    assert.equal(want.error, seed === 1 ? "The answer was stopped." : undefined);
+    assert.deepEqual(await run(seed, query, 13), want);
   }
 });

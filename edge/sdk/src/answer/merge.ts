@@ -1,7 +1,6 @@
 // Shortens a run of chunks. The AI SDK builds the same message from the result, and renders less often.
 import type { Chunk } from "./format.js";
-
-type Fields = Chunk & Record<string, unknown>;
+import type { Fields } from "./message.js";
 
 /** The most characters of a merged delta. */
 const maxDelta = 64 * 1024;

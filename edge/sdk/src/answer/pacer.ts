@@ -14,7 +14,7 @@ const maxBatchMs = 100;
 const chunksPerTask = 8;
 
 /** Returns in a later task. It avoids timers, which a hidden page gets late. */
-function nextTask(): Promise<void> {
+export function nextTask(): Promise<void> {
   const { setImmediate } = globalThis as { setImmediate?: (callback: () => void) => void };
   if (setImmediate) return new Promise((resolve) => { setImmediate(resolve); });
   if (typeof MessageChannel !== "function") return sleep(0);

@@ -1,11 +1,10 @@
-import type { FetchError } from "@durable-streams/client";
 import { now } from "../clock.js";
-import { asError, hasCode, UrsulaError } from "../errors.js";
+import { describe, hasCode, hasStatus } from "../errors.js";
+import { type FailureHook, Outage } from "../outage.js";
 import { slowestUpload } from "../uploads.js";
-import { Scope } from "../wait.js";
-import { type Chunk, heartbeatMs, type Mark, markType, type Stored } from "./format.js";
-import { merge } from "./merge.js";
-import { Pacer } from "./pacer.js";
+import { Scope, timeoutError } from "../wait.js";
+import { type Chunk, heartbeatMs, type Mark, markType, type Position, type Stored } from "./format.js";
+import { BackendError, isLasting, refusalIn } from "./refusal.js";
 import { answerHeader, answerOf, type ChatRequest, withAnswer } from "./request.js";
 import { timedOut, within } from "./within.js";
 
@@ -39,7 +38,15 @@ export interface ResumeOptions {
   onStalled?: (stalled: boolean) => void;
   /** With false, a backlog is delivered chunk by chunk, as it was written. By default its deltas are joined, which saves renders. */
   merge?: boolean;
+  /** `onFailedAttempt` gets the cause of each failure that is retried. Without it, an outage causes one warning on the console. */
+  backoff?: { onFailedAttempt?: FailureHook };
 }
+
+/** Asks the backend for an answer. The result may begin at `from`, instead of the first chunk. */
+export type Reconnect = (request: ChatRequest, from?: Position) => Promise<ReadableStream<Chunk> | null>;
+
+/** How a reader asks for an answer that may not exist. It does not wait for the stream to be created. */
+export type Lookup = "once" | "retried";
 
 /** Closes a connection that nobody waits for any more. If the transport ignores the signal, that happens once it is open. */
 function discard(attempt: Promise<ReadableStream | null>, scope: Scope): void {
@@ -47,12 +54,9 @@ function discard(attempt: Promise<ReadableStream | null>, scope: Scope): void {
   attempt.then((late) => late?.cancel()).catch(() => undefined);
 }
 
-/** Returns the server's refusal in an error of the official client. The transport may have its own copy of that class. */
-const refusalIn = (error: unknown): UrsulaError | undefined => (asError(error).name === "FetchError" ? UrsulaError.from(error as FetchError) : undefined);
+const gone = (cause?: { status: number }): Error => Object.assign(new Error("The answer no longer exists.", { cause }), { status: cause?.status });
 
-const gone = (): Error => new Error("The answer no longer exists.");
-
-/** One read of an answer, from its first chunk. It shows whole chunks, and not the bytes that arrive. */
+/** One read of an answer. It shows whole chunks, and not the bytes that arrive. */
 interface Connection {
   readonly reader: ReadableStreamDefaultReader<Stored>;
   /** Aborts its request. */
@@ -74,11 +78,15 @@ function close(connection: Connection | undefined): void {
 }
 
 /** Reads one answer over as many connections as it takes. */
-export class Reader<C extends Chunk> {
+export class Reader {
   readonly #cancel = new AbortController();
   readonly #signal = this.#cancel.signal;
   readonly #giveUpMs: number;
+  readonly #outage: Outage;
   #connection: Connection | undefined;
+  #position: Position | undefined;
+  /** Ursula has refused the credential of the last new URL. */
+  #unauthorized = false;
   /** The connections that have fallen silent since the last progress, the oldest first. Each doubles `#patienceMs`, so they are few. */
   readonly #silent: Connection[] = [];
   #patienceMs = silenceMs;
@@ -96,10 +104,12 @@ export class Reader<C extends Chunk> {
   #complete = false;
 
   constructor(
-    private readonly reconnect: (request: ChatRequest) => Promise<ReadableStream<C> | null>,
+    private readonly reconnect: Reconnect,
     private request: ChatRequest,
     private readonly options: ResumeOptions,
+    private readonly lookup?: Lookup,
   ) {
+    this.#outage = new Outage(`the chat ${request.chatId}`, options.backoff?.onFailedAttempt);
     this.#giveUpMs = options.giveUpMs ?? 120_000;
     const abort = (): void => {
       this.#end(request.abortSignal?.reason);
@@ -108,43 +118,35 @@ export class Reader<C extends Chunk> {
     if (request.abortSignal?.aborted) abort();
   }
 
-  /** Returns the answer, or null if the backend has none. `send` makes the request that starts it. */
-  async open(send?: (signal: AbortSignal) => Promise<ReadableStream<C>>): Promise<ReadableStream<C> | null> {
+  /** Reports whether the backend has the answer. `send` makes the request that starts it. */
+  async open(send?: (signal: AbortSignal) => Promise<ReadableStream<Chunk>>): Promise<boolean> {
     try {
       if (send) await this.#start(send);
-      if (!(await this.#connect())) return null;
+      return await this.#connect();
     } finally {
       if (!this.#connection) this.#end();
     }
-    const pacer = new Pacer(() => this.#take(), this.options.merge === false ? (chunks) => chunks : merge);
-    return new ReadableStream<C>({
-      pull: async (controller) => {
-        const chunk = await pacer.next();
-        this.request.abortSignal?.throwIfAborted();
-        if (chunk) controller.enqueue(chunk as C);
-        else controller.close();
-      },
-      cancel: () => {
-        this.#end();
-      },
-    });
   }
 
-  /** Returns the next chunk for the page, or nothing after the last. */
-  async #take(): Promise<Chunk | undefined> {
+  /** Returns the next chunk, or nothing after the last. Of the chunks of `markType`, it returns the first, and those with a position. */
+  async take(): Promise<Stored | undefined> {
     if (this.#complete) return undefined;
     try {
       const { last = false, ...chunk } = await this.#read();
       this.#complete = last;
       if (last) this.#end();
-      return chunk.type === markType ? undefined : chunk;
+      return last && chunk.type === markType ? undefined : chunk;
     } catch (error) {
       this.#end();
       throw error;
     }
   }
 
-  async #start(send: (signal: AbortSignal) => Promise<ReadableStream<C>>): Promise<void> {
+  close(): void {
+    this.#end();
+  }
+
+  async #start(send: (signal: AbortSignal) => Promise<ReadableStream<Chunk>>): Promise<void> {
     this.#signal.throwIfAborted();
     const scope = new Scope();
     const sent = send(scope.signal);
@@ -161,11 +163,13 @@ export class Reader<C extends Chunk> {
     } catch (error) {
       discard(sent, scope);
       // A plain Error is final: the transport reports the backend's refusal so. After a network error the answer may have begun.
-      if ((error instanceof Error && error.name === "Error") || !(await this.#connect())) throw error;
+      if (error instanceof Error && error.name === "Error") throw error;
+      this.#signal.throwIfAborted();
+      this.#failed(error, true);
+      if (!(await this.#connect())) throw error;
     }
   }
 
-  /** Returns the next chunk of the model, or the last chunk of the stream. */
   async #read(): Promise<Stored> {
     for (;;) {
       if (!(await this.#connect())) throw gone();
@@ -174,12 +178,13 @@ export class Reader<C extends Chunk> {
       if (!stored) continue;
       const { seq, ...chunk } = stored;
       if (chunk.last) return chunk;
+      if (chunk.type === markType && chunk.position) return (this.#position = chunk.position).closed ? stopped : chunk;
       if (seq === undefined || seq > this.#next) throw new Error("The answer lacks chunks, or writeAnswer did not write it.");
       if (seq === 0) this.#note(chunk.data as Mark, connection);
       if (seq < this.#next) continue;
       this.#next++;
       this.#progress(connection);
-      if (chunk.type !== markType) return chunk;
+      if (chunk.type !== markType || seq === 0) return chunk;
     }
   }
 
@@ -195,6 +200,8 @@ export class Reader<C extends Chunk> {
   #progress(connection: Connection): void {
     [connection.fruitful, this.#endingSince, this.#idleMs, this.#failures, this.#patienceMs] = [true, undefined, 0, 0, silenceMs];
     for (const silent of this.#silent.splice(0)) close(silent);
+    this.#outage.worked();
+    this.#error = undefined;
     this.#report(false);
   }
 
@@ -204,11 +211,12 @@ export class Reader<C extends Chunk> {
     const weight = begun || this.#next === 0 ? 1 : downloadWeight;
     const ms = Math.min(this.#patienceMs, Math.max((this.#giveUpMs - this.#idleMs) / weight, silenceMs));
     const read = (connection.read ??= connection.reader.read());
-    const next = await this.#wait(ms, read, weight).catch((error: unknown) => { this.#failed(error); });
+    const next = await this.#wait(ms, read, weight).catch((error: unknown) => { this.#failed(error, false); });
     if (this.#connection !== connection) return undefined;
     if (next === timedOut) {
       if (begun) this.#endingSince = undefined;
       this.#patienceMs *= 2;
+      this.#retrying(timeoutError("the wait for the answer's next chunk"));
       this.#keep(connection, read);
       this.#report(true);
     } else if (next?.value) {
@@ -245,15 +253,29 @@ export class Reader<C extends Chunk> {
     return (downloadMs < quickDownloadMs && now() - heardAt < sameResponseMs) || (this.#next > 0 && openedAt - this.#endingSince >= silenceMs);
   }
 
-  /** Throws if the error shows that the stream was deleted. One that was never found may be yet to be created, as for a queued run. */
-  #failed(error: unknown): void {
-    const refusal = refusalIn(error);
-    if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone();
-    [this.#error, this.#endingSince] = [error, undefined];
+  /**
+   * Throws if the error is final. Ursula's refusal is so only for a `fresh` URL, because URLs expire. A stream that was never found
+   * may be yet to be created, as for a queued run.
+   */
+  #failed(error: unknown, fresh: boolean): void {
+    this.#signal.throwIfAborted();
+    const refusal = error instanceof BackendError ? undefined : refusalIn(error);
+    if (this.lookup && !this.#found && (this.lookup === "once" || isLasting(error))) throw error;
+    if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone(refusal);
+    const expired = hasStatus(refusal, 401) && !this.#unauthorized;
+    if (fresh && isLasting(error) && !expired && !hasCode(refusal, "stream-not-found")) throw refusal ?? error;
+    if (fresh && expired) this.#unauthorized = true;
+    this.#endingSince = undefined;
+    if (fresh || !expired) this.#retrying(error);
   }
 
-  #use(stream: ReadableStream<C>, scope: Scope): void {
-    this.#found = true;
+  #retrying(error: unknown): void {
+    this.#error = error;
+    this.#outage.retrying(error);
+  }
+
+  #use(stream: ReadableStream<Chunk>, scope: Scope): void {
+    [this.#found, this.#unauthorized] = [true, false];
     if (this.#connection) discard(Promise.resolve(stream), scope); // a silent one is back
     else this.#connection = { reader: stream.getReader(), scope, openedAt: now(), fruitful: false, heardAt: now() };
   }
@@ -270,7 +292,7 @@ export class Reader<C extends Chunk> {
         if (connected()) break;
       }
       const scope = new Scope();
-      const attempt = this.reconnect({ ...this.request, abortSignal: scope.signal });
+      const attempt = this.reconnect({ ...this.request, abortSignal: scope.signal }, this.#position);
       try {
         // The official client retries a server that is down by itself, ever more slowly.
         const stream = await this.#wait(silenceMs * Math.min(this.#failures + 1, 5), attempt);
@@ -278,10 +300,12 @@ export class Reader<C extends Chunk> {
           if (stream) this.#use(stream, scope);
           break;
         }
+        if (!connected()) throw timeoutError("the request for the answer");
+        discard(attempt, scope);
       } catch (error) {
-        this.#failed(error);
+        discard(attempt, scope);
+        this.#failed(error, true);
       }
-      discard(attempt, scope);
     }
     return connected();
   }
@@ -296,7 +320,8 @@ export class Reader<C extends Chunk> {
   }
 
   #lost(): Error {
-    return new Error("The connection is lost, and the answer is incomplete.", { cause: this.#error });
+    const cause = this.#error ?? timeoutError("the request for the answer");
+    return new Error(`The connection is lost, and the answer is incomplete. The last failure: ${describe(cause)}`, { cause });
   }
 
   #report(stalled: boolean): void {

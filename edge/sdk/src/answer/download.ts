@@ -1,0 +1,64 @@
+// Reads an answer's stream with the SDK's own reader, which goes on in a hidden tab.
+import { Connection } from "../connection.js";
+import { hasCode } from "../errors.js";
+import { type Batch, readBatch, streamBatches } from "../live.js";
+import { json } from "../media.js";
+import { withQuery } from "../urls.js";
+import { Scope } from "../wait.js";
+import { markType, type Position, type Stored } from "./format.js";
+
+/** Yields the chunks after an offset, with a `Position` after each batch. It ends with the stream, and throws at the first failure. */
+async function* read(connection: Connection, url: string, offset: string, signal: AbortSignal): AsyncGenerator<Stored> {
+  const path = new URL(url).pathname;
+  function* chunksIn({ messages, upToDate, closed, offset: next }: Batch): Generator<Stored> {
+    yield* messages as Stored[];
+    offset = next;
+    yield { type: markType, position: { path, offset, upToDate, closed } };
+  }
+  for (let upToDate = false; !upToDate; ) {
+    const batch = await readBatch(await connection.once(withQuery(url, { offset }), { signal }));
+    yield* chunksIn(batch);
+    if (batch.closed) return;
+    upToDate = batch.upToDate;
+  }
+  for await (const batch of streamBatches(connection.events(() => [withQuery(url, { offset, live: "sse" }), {}], { signal }), json)) {
+    yield* chunksIn(batch);
+    if (batch.closed) return;
+  }
+}
+
+/** Returns when the server has begun to respond. It starts over if the stream lacks the position, as after a restore. */
+export async function download(url: string, from: Position | undefined, signal?: AbortSignal): Promise<ReadableStream<Stored>> {
+  let accept = (): void => undefined;
+  const accepted = new Promise<void>((resolve) => (accept = resolve));
+  const connection = new Connection({
+    backoff: { maxRetries: 0, onFailedAttempt: (error) => { throw error; } }, // the caller retries, with a new URL
+    async fetch(target, init) {
+      const response = await fetch(target, init);
+      if (response.ok) accept();
+      return response;
+    },
+  });
+  const scope = new Scope(signal);
+  const chunks = read(connection, url, from?.path === new URL(url).pathname ? from.offset : "-1", scope.signal);
+  let first: Promise<IteratorResult<Stored>> | undefined = chunks.next();
+  try {
+    await Promise.race([accepted, first]);
+  } catch (error) {
+    scope.abort();
+    if (from && hasCode(error, "offset-gone", "invalid-offset")) return download(url, undefined, signal);
+    throw error;
+  }
+  return new ReadableStream({
+    async pull(controller) {
+      const next = await (first ?? chunks.next());
+      first = undefined;
+      if (next.done) controller.close();
+      else controller.enqueue(next.value);
+    },
+    cancel() {
+      scope.abort();
+      chunks.return(undefined).catch(() => undefined); // releases the connection's slot
+    },
+  });
+}

@@ -1,0 +1,129 @@
+import { hasStatus } from "../errors.js";
+import { Scope } from "../wait.js";
+import { Answer } from "./answer.js";
+import { Chain, type Entry } from "./chain.js";
+import { attemptOf, Calls, followUpId, maxAttempts, repeats } from "./followup.js";
+import type { Chunk } from "./format.js";
+import { merge } from "./merge.js";
+import { asContinued, type Message } from "./message.js";
+import { Pacer } from "./pacer.js";
+import { type Lookup, Reader, type Reconnect, type ResumeOptions } from "./reader.js";
+import { isLasting, refusalIn } from "./refusal.js";
+import { answerOf, type ChatRequest, withAnswer } from "./request.js";
+
+/** Pages without HTTPS have no `crypto.randomUUID`. */
+const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+
+/** Returns the message that a request continues. */
+function continuedBy({ messages = [], messageId, trigger }: ChatRequest & { messageId?: string; trigger?: string }): Message | undefined {
+  if (trigger === "regenerate-message") return undefined;
+  return asContinued(messages.find((message) => messageId !== undefined && (message as Message).id === messageId) ?? messages.at(-1));
+}
+
+/** The IDs that a transport knows to be in use. Only a backend that does not resume ended answers depends on them. */
+export interface Recent {
+  /** The application's ID in the last request. */
+  named: string | null;
+  /** The last answer that the transport has started. */
+  started?: string;
+}
+
+/** One call of the AI SDK to its transport, with all the requests that it takes. */
+export class Exchange<R extends ChatRequest> {
+  readonly #scope: Scope;
+
+  constructor(private readonly reconnect: Reconnect, private readonly request: R, private readonly options: ResumeOptions) {
+    this.#scope = new Scope(request.abortSignal);
+  }
+
+  resume(): Promise<ReadableStream<Chunk> | null> {
+    return this.#deliver(async () => {
+      const reader = this.#reader(answerOf(this.request));
+      return (await reader.open()) ? this.#chain(new Answer(reader), "resume") : undefined;
+    });
+  }
+
+  /** Starts an answer, unless that would repeat a follow-up. */
+  send(post: (request: R) => Promise<ReadableStream<Chunk>>, recent: Recent): Promise<ReadableStream<Chunk> | null> {
+    const used = answerOf(this.request) === recent.named;
+    recent.named = answerOf(this.request);
+    return this.#deliver(async () => {
+      const message = continuedBy(this.request);
+      const named = used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
+      const chosen = (message && (await this.#choose(message, named, recent.started))) ?? named ?? randomId();
+      if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
+      const reader = this.#reader(chosen);
+      await reader.open((abortSignal) => post({ ...withAnswer(this.request, chosen), abortSignal }));
+      recent.started = chosen;
+      return this.#chain(new Answer(reader), "send", message);
+    });
+  }
+
+  /** Returns the ID for a follow-up, or the answer that it would repeat. A message without tool calls has neither. */
+  async #choose(message: Message, named: string | null, started?: string): Promise<string | Answer | undefined> {
+    const keyOf = (of: Message): string | undefined => new Calls(this.request.chatId, of).key;
+    const key = keyOf(message);
+    if (key === undefined) return undefined;
+    // The AI SDK repeats the headers of the previous request, so the application's ID counts only if it is new.
+    for (let attempt = named === null ? 0 : -1; attempt < maxAttempts; attempt++) {
+      const id = attempt < 0 && named !== null ? named : followUpId(key, attempt);
+      const taken = attempt >= 0 && attempt <= (attemptOf(started, key) ?? -1);
+      const found = await this.#find(id, attempt < 0 || taken ? "retried" : "once", isLasting);
+      if (!found && taken) continue;
+      if (found && found.id === undefined && !found.end) found.close(); // it has no writer yet
+      if (!found || (found.id === undefined && !found.end)) return id;
+      if ((attempt >= 0 || (found.continues && keyOf(found.continues) === key)) && repeats(message, found)) return found;
+      found.close();
+    }
+    return randomId();
+  }
+
+  /** Returns an answer with what is stored of it, if it exists. `absent` tells which errors mean that it does not. */
+  async #find(id: string, lookup: Lookup, absent: (error: unknown) => boolean): Promise<Answer | undefined> {
+    const reader = this.#reader(id, lookup);
+    try {
+      if (!(await reader.open())) return undefined;
+      const answer = new Answer(reader);
+      await answer.catchUp();
+      if (answer.id === undefined && typeof answer.end === "object") throw answer.end.error;
+      return answer;
+    } catch (error) {
+      this.#scope.signal.throwIfAborted();
+      if (lookup === "once" || absent(error)) return undefined;
+      throw error;
+    }
+  }
+
+  #reader(id: string | null, lookup?: Lookup): Reader {
+    return new Reader(this.reconnect, { ...(id === null ? this.request : withAnswer(this.request, id)), abortSignal: this.#scope.signal }, this.options, lookup);
+  }
+
+  #chain(answer: Answer, entry: Entry, message?: Message): Chain {
+    const find = (id: string, needed: boolean): Promise<Answer | undefined> => this.#find(id, needed ? "retried" : "once", (error) => hasStatus(refusalIn(error), 404, 410));
+    return new Chain(answer, entry, find, this.request.chatId, message);
+  }
+
+  async #deliver(open: () => Promise<Chain | undefined>): Promise<ReadableStream<Chunk> | null> {
+    const end = (): null => (this.#scope.abort(), null);
+    const fail = (error: unknown): never => {
+      end();
+      throw error;
+    };
+    const chain = await open().catch(fail);
+    if (!chain) return end();
+    const pacer = new Pacer(() => chain.next(), this.options.merge === false ? (chunks) => chunks : merge);
+    return new ReadableStream<Chunk>({
+      pull: async (controller) => {
+        const chunk = await pacer.next().catch(fail);
+        this.request.abortSignal?.throwIfAborted();
+        if (chunk) {
+          controller.enqueue(chunk);
+        } else {
+          end();
+          controller.close();
+        }
+      },
+      cancel: () => void end(),
+    });
+  }
+}

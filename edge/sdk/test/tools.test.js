@@ -1,0 +1,129 @@
+// A chat with tools that is reloaded at any chunk equals the undisturbed chat, with each supported version of the AI SDK.
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { chatTransport } from "@ursula/sdk/ai";
+import { until } from "./setup.js";
+import { behaviour, converse } from "./tools-user.js";
+import { Backend, scriptOf, stackOf } from "./tools.js";
+
+// Each is a seed, the number of its calls, and the distance between two reloads.
+const long = process.env.URSULA_TEST_LONG === "1";
+const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 1], [1, 6, 17]];
+
+/** Opens a page. It calls `onChunk` before each chunk, and makes a new transport for each request, as a render may. */
+function open(backend, { onChunk = () => {}, options } = {}) {
+  const { ai } = backend.stack;
+  const page = { runs: [], gone: false };
+  const send = (url, init) => (page.gone ? new Promise(() => {}) : backend.handle(new Request(new URL(url, "http://backend.invalid"), { ...init, signal: undefined })));
+  const call = (method) => async (request) => {
+    const chunks = await chatTransport({ fetch: send, merge: backend.id < "8" })[method](request);
+    return chunks?.pipeThrough(new TransformStream({ transform: (chunk, to) => (onChunk(), page.gone || to.enqueue(chunk)) })) ?? null;
+  };
+  const state = {
+    status: "ready", messages: [], snapshot: (value) => structuredClone(value),
+    pushMessage: (message) => (state.messages = [...state.messages, structuredClone(message)]),
+    replaceMessage: (index, message) => (state.messages = state.messages.with(index, structuredClone(message))),
+  };
+  const transport = { resumeStreamIsReplay: true, sendMessages: call("sendMessages"), reconnectToStream: call("reconnectToStream") };
+  const chat = new ai.AbstractChat({ id: backend.id, state, transport, ...behaviour(ai, () => chat, page.runs), ...options });
+  chat.setMessages = (messages) => (chat.messages = structuredClone(messages));
+  return Object.assign(page, {
+    chat,
+    leave: () => ((page.gone = true), void chat.stop()),
+    converse: async (saved) => converse(() => chat, await backend.load(saved), { runs: page.runs, stop: backend.stop, gone: () => page.gone }),
+  });
+}
+
+/** Runs a chat, and reloads it before the page's chunk number `shown`, or while the backend waits before its step number `held`. */
+async function run(stack, script, { saved = false, shown, held } = {}) {
+  let [chunks, second] = [0];
+  const backend = new Backend(stack, script, async (step) => {
+    if (step !== held) return;
+    first.leave();
+    await until(() => second && second.chat.status !== "ready");
+  });
+  const first = open(backend, { onChunk: () => chunks++ === shown && first.leave() });
+  const result = await first.converse(saved);
+  if (!first.gone && shown === undefined) return { backend, chunks, outcome: backend.outcome(result, first.runs) };
+  await backend.load();
+  const before = backend.received(first.runs);
+  second = open(backend);
+  return { outcome: backend.outcome(await second.converse(saved), [...before, ...second.runs]) };
+}
+
+const oneStep = (...calls) => ({ turns: [[calls.map((tool, n) => ({ tool, input: { name: String(n) } }))]] });
+const textOf = ({ messages }) => messages.flatMap(({ parts }) => parts.map(({ text }) => text ?? "")).join("");
+const approve = ({ chat }) => chat.addToolApprovalResponse({ id: chat.lastMessage.parts.find(({ approval }) => approval).approval.id, approved: true });
+const ended = ({ chat }) => until(() => chat.error || (chat.status === "ready" && textOf(chat).endsWith("END")));
+const named = { headers: { "Answer-Id": "q0" } };
+
+for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
+  const stack = await stackOf(name, (code) => code.replace("streamText({", "streamText({ onError() {},"));
+
+  for (const [seed, count, distance] of chats.map(([n, ...rest]) => [5 * version + n, ...rest])) {
+    test(`AI SDK ${version}, seed ${seed}: a reload at any chunk changes no message and no run`, async (t) => {
+      const script = scriptOf(seed, count);
+      const { backend, chunks, outcome: want } = await run(stack, script);
+      const calls = script.turns.flat(2);
+      const names = (matches) => calls.filter(matches).map(({ input }) => input.name).sort();
+      assert.deepEqual([want.pageRuns, want.serverRuns], [names(({ tool }) => tool !== "server"), names(({ tool, input }) => tool !== "client" && !input.denied)]);
+      assert.deepEqual([want.prompts.length, want.error], [script.turns.flat().length + 2, script.stops ? "The answer was stopped." : undefined]);
+      // The last of the page's reloads comes after the chat has ended.
+      const reloads = [...Array.from({ length: chunks + 1 }, (_, shown) => ({ shown })), ...Array.from({ length: backend.steps }, (_, held) => ({ held }))];
+      const cases = reloads.filter(({ shown }, n) => shown === chunks || n % distance === 0).map((reload, n) => ({ ...reload, saved: reload.shown !== chunks && (n + seed) % 2 === 0 }));
+      t.diagnostic(`${cases.length} reloads`);
+      await Promise.all(Array.from({ length: 12 }, async () => {
+        for (let reload; (reload = cases.pop()); ) assert.deepEqual({ reload, ...(await run(stack, script, reload)).outcome }, { reload, ...want });
+      }));
+    });
+  }
+
+  test(`AI SDK ${version}: tabs that approve one call, at once or later, run it once and see the same`, async () => {
+    const backend = new Backend(stack, { turns: [[...oneStep("guarded").turns[0], [{ tool: "server", input: { name: "next" } }]]] });
+    const tabs = [open(backend), open(backend), open(backend)];
+    await tabs[0].chat.sendMessage(backend.questions[0], named);
+    for (const { chat } of tabs.slice(1)) await (chat.setMessages(backend.questions), chat.resumeStream(named));
+    for (const group of [tabs.slice(0, 2), tabs.slice(2)]) await Promise.all(group.map((tab) => approve(tab).then(() => ended(tab))));
+    const [want, ...others] = tabs.map(({ chat }) => backend.outcome(chat, []));
+    assert.deepEqual([others, want.error, want.serverRuns, want.prompts.length], [[want, want], undefined, ["0", "next"], 3]);
+  });
+
+  test(`AI SDK ${version}: a follow-up that has failed can be retried, and a reload finds the retry`, async () => {
+    for (const tool of ["client", "guarded"]) {
+      const backend = new Backend(stack, oneStep(tool));
+      const { doStream } = backend.model;
+      let calls = 0;
+      backend.model.doStream = (request) => (++calls === 2 ? Promise.reject(new Error("overloaded")) : doStream(request));
+      const [first, second] = [open(backend), open(backend)];
+      await first.chat.sendMessage(backend.questions[0], named);
+      if (tool === "guarded") await approve(first);
+      await until(() => first.chat.error);
+      await first.chat.sendMessage();
+      assert.ifError(first.chat.error);
+      assert.deepEqual(backend.outcome(await second.converse(false), second.runs), backend.outcome(first.chat, []));
+      assert.deepEqual([calls, first.runs.length + backend.runs.length], [3, 1]);
+    }
+  });
+
+  test(`AI SDK ${version}: a page that stops reading, and then sends a result, is reloaded as it was`, async () => {
+    const backend = new Backend(stack, oneStep("client", "server"));
+    const first = open(backend, { options: { onToolCall: () => void first.chat.stop() } });
+    await first.chat.sendMessage(backend.questions[0], named);
+    await first.chat.stop();
+    await first.chat.addToolOutput({ tool: "client", toolCallId: "call-0", output: 1 });
+    await ended(first);
+    const second = open(backend);
+    assert.deepEqual(backend.outcome(await second.converse(false), second.runs), backend.outcome(first.chat, []));
+  });
+
+  test(`AI SDK ${version}: with a backend that stores no messages, a reload loses no text and runs nothing again`, async () => {
+    const earlier = await stackOf(name, (code) => code.replace("generate, { messages }", "generate"));
+    for (const [tool, saved] of [["client", false], ["guarded", false], ["guarded", true]]) {
+      const backend = new Backend(earlier, oneStep(tool));
+      const [first, second] = [open(backend), open(backend)];
+      const want = await first.converse(saved);
+      const got = await second.converse(saved);
+      assert.deepEqual([textOf(got), got.error, second.runs, backend.prompts.length], [textOf(want), undefined, [], 2]);
+    }
+  });
+}
