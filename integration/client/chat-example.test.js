@@ -211,3 +211,26 @@ test("a tab that asks second gets its text back", async () => {
   expect(await late.getByRole("alert").textContent()).toContain("Another tab has asked first.");
   expect(await late.getByLabel("Message", { exact: true }).inputValue()).toBe("And?");
 });
+
+test("a tool runs once after its approval, whatever tabs and reloads do, and not after a denial", async () => {
+  const first = await visit();
+  await ask(first, "Pay?");
+  const second = await visit(first.url());
+  const approve = (page) => page.getByRole("button", { name: "Approve" });
+  await Promise.all([approve(first).waitFor(), approve(second).waitFor()]);
+  await approve(first).click();
+  const paid = await first.locator(".tool", { hasText: "receipt" }).textContent();
+  await first.reload();
+  const want = ["Pay?", "I need your approval for that.", paid, replyTo(["Pay?"])];
+  await expectRows(first, want);
+  await approve(second).click();
+  await expectRows(second, want);
+
+  await ask(first, "Pay again?");
+  await first.getByRole("button", { name: "Deny" }).click();
+  want.push("Pay again?", want[1], 'pay {"euros":20}: denied', replyTo(["Pay?", "Pay again?"]));
+  await expectRows(first, want);
+  await ask(first, "Why?");
+  await second.reload();
+  await expectRows(second, [...want, "Why?", replyTo(["Pay?", "Pay again?", "Why?"])]);
+});

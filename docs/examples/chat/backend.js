@@ -15,6 +15,8 @@ const Question = z.object({
   parts: z.tuple([z.object({ type: z.literal("text"), text: z.string().min(1).max(4000) })]),
 });
 const Ask = z.object({ id: Id, position: z.int().nonnegative(), messages: z.tuple([Question]) });
+const Approval = z.object({ id: z.string(), approved: z.boolean().default(false) });
+const Decide = z.object({ id: Id, messages: z.tuple([z.object({ role: z.literal("assistant"), parts: z.array(z.object({ approval: Approval.optional() })) })]) });
 
 /** @param {IncomingMessage} request */
 async function readJson(request) {
@@ -35,7 +37,12 @@ async function route(request) {
   const user = "ann"; // a real backend takes it from the session
   const answerId = () => Id.parse(request.headers[answerHeader.toLowerCase()]);
   if (request.method === "POST" && request.url === "/api/chat") {
-    const { id, position, messages: [question] } = Ask.parse(await readJson(request));
+    const body = await readJson(request);
+    if (body?.messages?.[0]?.role === "assistant") {
+      const { id, messages: [{ parts }] } = Decide.parse(body);
+      return new StoredChat(user, id).decide(answerId(), parts.flatMap(({ approval }) => approval ?? []));
+    }
+    const { id, position, messages: [question] } = Ask.parse(body);
     if (answerId() !== question.id) throw new Refusal(400, `${answerHeader} must be the ID of the question.`);
     return new StoredChat(user, id).ask(question, position);
   }

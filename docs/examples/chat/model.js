@@ -1,5 +1,5 @@
 // A language model that needs no network and no key. For a real one, export that of a provider.
-import { simulateReadableStream } from "ai";
+import { generateId, simulateReadableStream } from "ai";
 import { MockLanguageModelV3 } from "ai/test";
 
 const wordMs = Number(process.env.WORD_MS ?? 120);
@@ -12,10 +12,17 @@ Reload the page, open it in a second tab, or kill the server while I talk: you w
 
 To make that easy to check, I will count: ${Array.from({ length: 80 }, (_, n) => n + 1).join(", ")}. That is all.`;
 
+/** Returns the text and the tool call with which the model answers a prompt. @param {import("@ai-sdk/provider").LanguageModelV3Prompt} prompt */
+function respond(prompt) {
+  const questions = prompt.flatMap((message) => (message.role === "user" ? message.content : [])).map((part) => (part.type === "text" ? part.text : ""));
+  if (prompt.at(-1)?.role !== "user" || !/\bpay\b/i.test(questions.at(-1) ?? "")) return { text: replyTo(questions) };
+  return { text: "I need your approval for that.", call: { toolCallId: generateId(), toolName: "pay", input: JSON.stringify({ euros: 20 }) } };
+}
+
 export const model = new MockLanguageModelV3({
   async doStream({ prompt }) {
-    const questions = prompt.flatMap((message) => (message.role === "user" ? message.content : [])).map((part) => (part.type === "text" ? part.text : ""));
-    const words = replyTo(questions).split(/(?<=\s)/);
+    const { text, call } = respond(prompt);
+    const words = text.split(/(?<=\s)/);
     const usage = {
       inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
       outputTokens: { total: words.length, text: words.length, reasoning: 0 },
@@ -25,7 +32,8 @@ export const model = new MockLanguageModelV3({
       { type: "text-start", id: "text" },
       ...words.map((delta) => /** @type {const} */ ({ type: "text-delta", id: "text", delta })),
       { type: "text-end", id: "text" },
-      { type: "finish", finishReason: { unified: "stop", raw: "stop" }, usage },
+      ...(call ? [/** @type {const} */ ({ type: "tool-call", ...call })] : []),
+      { type: "finish", finishReason: { unified: call ? "tool-calls" : "stop", raw: undefined }, usage },
     ];
     return { stream: simulateReadableStream({ chunks, initialDelayInMs: 8 * wordMs, chunkDelayInMs: wordMs }) };
   },

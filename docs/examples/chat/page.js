@@ -1,8 +1,8 @@
 // The chat in a page. It follows the chat's questions and reads the answer to each, which covers history, reloads and other tabs.
 import { Stream } from "@ursula/sdk";
 import { answerHeader, chatTransport } from "@ursula/sdk/ai";
-import { AbstractChat, generateId } from "ai";
-import { draw, onSubmit } from "./view.js";
+import { AbstractChat, generateId, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses } from "ai";
+import { draw, onDecision, onSubmit } from "./view.js";
 
 /** @import { ChatState, UIMessage } from "ai" */
 
@@ -35,7 +35,7 @@ const transport = chatTransport({ api: "/api/chat", onStalled: (stalled) => upda
 const chat = new Chat({
   id,
   state,
-  // The backend has the history, so only the new question is sent.
+  // The backend has the history, so only the last message is sent.
   transport: { ...transport, sendMessages: (request) => transport.sendMessages({ ...request, messages: request.messages.slice(-1) }) },
 });
 
@@ -50,10 +50,26 @@ function enqueue(turn) {
 /** Shows a stored question with its answer, unless this tab has asked it. @param {UIMessage} question */
 async function replay(question) {
   if (chat.messages.some(({ id }) => id === question.id)) return;
+  // Another tab may have decided meanwhile.
+  if (chat.lastMessage?.parts.some((part) => isToolUIPart(part) && part.state === "approval-requested")) await resume();
   chat.messages = [...chat.messages, question];
-  await chat.resumeStream({ headers: { [answerHeader]: question.id } });
-  if (chat.error) view.failures.set(question.id, chat.error.message);
+  await resume();
 }
+
+const lastQuestion = () => chat.messages.findLast(({ role }) => role === "user")?.id ?? "";
+
+/** Reads the message that answers the last question, with its follow-ups. */
+async function resume() {
+  await chat.resumeStream({ headers: { [answerHeader]: lastQuestion() } });
+  if (chat.error) view.failures.set(lastQuestion(), chat.error.message);
+}
+
+onDecision((approval, approved) => enqueue(async () => {
+  await chat.addToolApprovalResponse({ id: approval, approved });
+  if (!lastAssistantMessageIsCompleteWithApprovalResponses(chat)) return;
+  await chat.sendMessage(); // the follow-up, which the transport names
+  if (chat.error) view.failures.set(lastQuestion(), chat.error.message);
+}));
 
 /** The IDs of the questions in the stream. @type {Set<string>} */
 const stored = new Set();

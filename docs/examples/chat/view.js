@@ -1,4 +1,5 @@
 // Draws the chat. All text is set as text, never as HTML.
+import { getToolName, isToolUIPart } from "ai";
 
 /**
  * @typedef {object} View
@@ -16,14 +17,25 @@ const form = /** @type {HTMLFormElement} */ (byId("composer"));
 const draft = /** @type {HTMLTextAreaElement} */ (byId("draft"));
 const send = /** @type {HTMLButtonElement} */ (byId("send"));
 
+/** @param {import("ai").ToolUIPart | import("ai").DynamicToolUIPart} part */
+function describe(part) {
+  const call = `${getToolName(part)} ${JSON.stringify(part.input ?? {})}`;
+  if (part.state === "output-available") return `${call}: ${JSON.stringify(part.output)}`;
+  if (part.state === "output-error") return `${call}: failed`;
+  if (part.state === "approval-requested") return `${call}: needs approval`;
+  return part.approval ? `${call}: ${part.approval.approved ? "approved" : "denied"}` : call;
+}
+
 /** Returns the kind and text of each row. @param {View} view */
 function rowsOf({ messages, failures }) {
   const rows = [];
   let question = "";
   for (const [index, { id, role, parts }] of messages.entries()) {
     if (role === "user") question = id;
-    const text = parts.map((part) => (part.type === "text" ? part.text : "")).join("");
-    if (text) rows.push([role, text]);
+    for (const part of parts) {
+      if (part.type === "text" && part.text) rows.push([role, part.text]);
+      if (isToolUIPart(part)) rows.push(["tool", describe(part)]);
+    }
     const failure = failures.get(question);
     if (failure !== undefined && messages[index + 1]?.role !== "assistant") rows.push(["failure", failure]);
   }
@@ -57,8 +69,16 @@ export function draw(view) {
   setText(byId("status"), status);
   setText(byId("notice"), view.notice);
   byId("welcome").hidden = !view.loaded || rows.length > 0;
+  const asked = view.messages.at(-1)?.parts.filter(isToolUIPart).find((part) => part.state === "approval-requested");
+  byId("decision").dataset.approval = asked?.approval.id ?? "";
+  byId("decision").hidden = !asked || status !== "Ready";
   send.disabled = status !== "Ready";
   if (atEnd) scroller.scrollTop = scroller.scrollHeight;
+}
+
+/** Calls `decide` when the user approves or denies a tool call. @param {(approval: string, approved: boolean) => unknown} decide */
+export function onDecision(decide) {
+  for (const name of ["approve", "deny"]) byId(name).addEventListener("click", () => decide(byId("decision").dataset.approval ?? "", name === "approve"));
 }
 
 /** Calls `ask` with each message. If it returns false, the user gets the text back. @param {(text: string) => Promise<boolean>} ask */
