@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -50,6 +51,19 @@ type Producer struct {
 	contentType string
 	epoch, seq  uint64
 	unsettled   error // an append whose outcome will never be known; nothing may follow it
+	doubt       doubt // of seq
+}
+
+// doubt describes the refused appends that may have used a sequence number all the same.
+type doubt struct {
+	cause   error             // the last refusal; nil if there is no such append
+	body    [sha256.Size]byte // hash of the last one
+	several bool              // an earlier one had another body
+}
+
+// hasOther reports whether the number may have been used for other data than body.
+func (d doubt) hasOther(body []byte) bool {
+	return d.cause != nil && (d.several || d.body != sha256.Sum256(body))
 }
 
 // Producer returns a producer that starts at sequence number 0. No two producers of a stream may share an id and an epoch. A restarted
@@ -58,28 +72,33 @@ func (s *Stream) Producer(id string, epoch uint64, contentType string) *Producer
 	return &Producer{stream: s, id: id, epoch: epoch, contentType: contentType}
 }
 
-// Append stores body once and returns the tail after it. A refusal such as ErrClosed stores nothing and leaves the producer usable. If
-// retries run out or ctx ends with the outcome unknown, this and all later calls fail, because the sequence number may have been used.
+// Append stores body once and returns the tail after it. If retries run out or ctx ends with the
+// outcome unknown, this and all later calls fail, because the sequence number may have been used.
+//
+// A refusal such as ErrClosed leaves the producer usable. It has stored nothing, unless it follows
+// a lost response or is a proxy's. Repeating the same body is safe in any case. If the refused body
+// was stored after all, a call with another body fails, and so do all later calls.
 func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err error) {
 	if p.unsettled != nil {
 		return "", fmt.Errorf("an earlier append is unsettled: %w", p.unsettled)
 	}
 	r, err := p.stream.AppendOnce(ctx, Sequence{Producer: p.id, Epoch: p.epoch, First: p.seq, Last: p.seq}, p.contentType, body)
-	p.recordOutcome(err, r.Retried)
-	return r.Next, err
-}
-
-// recordOutcome advances the sequence number after a success, and disables the producer after an unknown outcome.
-func (p *Producer) recordOutcome(err error, retried bool) {
-	var refused *Error
+	refused, ok := errors.AsType[*Error](err)
 	switch {
+	case err == nil && r.Duplicate && p.doubt.hasOther(body):
+		// The stored body may also be this one, repeated by a retry or a proxy, so it is not sent
+		// under the next number. The refusal is not wrapped, because it is not this call's.
+		p.unsettled = fmt.Errorf("append: the outcome is unknown, because an earlier append with other data may have used "+
+			"sequence number %d in spite of its error (%v); read the stream, and go on in the next epoch", p.seq, p.doubt.cause)
+		return "", p.unsettled
 	case err == nil:
-		p.seq++
-	case !errors.As(err, &refused) || refused.temporary() || refused.Status == http.StatusSeeOther: // a 303 may follow a write
+		p.seq, p.doubt = p.seq+1, doubt{}
+	case !ok || refused.temporary() || refused.Status == http.StatusSeeOther: // a 303 may follow a write
 		p.unsettled = err
-	case retried && refused.Code == codeBucketFull: // the earlier attempt may have filled it
-		p.unsettled = err
+	case r.Retried || refused.mayFollowDelivery():
+		p.doubt = doubt{cause: err, body: sha256.Sum256(body), several: p.doubt.hasOther(body)}
 	}
+	return r.Next, err
 }
 
 // Sequence identifies an append of an idempotent producer.

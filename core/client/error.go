@@ -104,6 +104,12 @@ func (e *Error) temporary() bool {
 	return e.Status >= 500
 }
 
+// mayFollowDelivery reports whether a lasting refusal may be that of a proxy which has forwarded
+// the request. One that refuses the credential or the size has not.
+func (e *Error) mayFollowDelivery() bool {
+	return e.Code == "" && e.Status != http.StatusUnauthorized && e.Status != http.StatusRequestEntityTooLarge
+}
+
 // maxProblem bounds what is read of an error's body.
 const maxProblem = 16 << 10
 

@@ -156,12 +156,16 @@ func (f *fake) sse(w http.ResponseWriter, r *http.Request) {
 func (f *fake) append(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	seq, _ := strconv.Atoi(r.Header.Get(headerProducerSeq))
+	status := http.StatusNoContent
 	if seq == f.lastSeq {
-		f.data = append(f.data, body...)
+		f.data, status = append(f.data, body...), http.StatusOK
 		f.lastSeq++
 	}
 	w.Header().Set(headerNext, f.offset(len(f.data)))
-	_, _ = w.Write(nil) // cut off here, if anywhere
+	if l, ok := w.(*limited); ok && l.left == 0 {
+		panic(http.ErrAbortHandler)
+	}
+	w.WriteHeader(status)
 }
 
 // limited lets some bytes of an answer out and then breaks the connection.

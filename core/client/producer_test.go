@@ -3,8 +3,10 @@ package client
 import (
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"unicode"
 )
 
 func TestProducerStoresOnceThroughLostAnswers(t *testing.T) {
@@ -47,6 +49,66 @@ func TestProducerStopsAfterAnUnknownOutcome(t *testing.T) {
 	sent := f.sent()
 	if _, err := p.Append(t.Context(), []byte("b")); err == nil || f.sent() != sent {
 		t.Fatalf("%v after %d more requests", err, f.sent()-sent)
+	}
+}
+
+func TestProducerAcknowledgesOnlyWhatIsStored(t *testing.T) {
+	for _, refusal := range refusalTable(t).Answers {
+		if !refusal.Lasting {
+			continue
+		}
+		// Each letter of answers is one request: served, refused, expired, unavailable, or stored
+		// and then lost (l) or answered by a proxy's page (p). Capital bodies must fail.
+		for _, c := range []struct{ answers, bodies, stored string }{
+			{"lr", "ABC", "a"},
+			{"lr", "Aab", "ab"},
+			{"lre", "ABab", "ab"},
+			{"ur", "Abc", "bc"},
+			{"urlr", "ABA", "b"},
+			{"ursl", "Abc", "bc"},
+			{"p", "AB", "a"},
+			{"p", "Aab", "ab"},
+		} {
+			f := &fake{mediaType: "text/plain"}
+			storing := func(answer http.Handler) http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					f.append(httptest.NewRecorder(), r)
+					answer.ServeHTTP(w, r)
+				})
+			}
+			for _, letter := range c.answers {
+				f.refuse = append(f.refuse, map[rune]http.Handler{
+					'r': refusal,
+					'e': refusalCase{Status: http.StatusUnauthorized},
+					'u': refusalCase{Status: http.StatusServiceUnavailable},
+					'l': storing(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })),
+					'p': storing(refusalCase{Status: http.StatusBadRequest}),
+				}[letter])
+			}
+			p := serve(t, f).Producer("p", 0, "text/plain")
+			for _, letter := range c.bodies {
+				_, err := p.Append(t.Context(), []byte{byte(unicode.ToLower(letter))})
+				if (err != nil) != unicode.IsUpper(letter) {
+					t.Errorf("%s, %v: append of %c: %v", refusal.Name, c, letter, err)
+				}
+			}
+			if f.stored() != c.stored {
+				t.Errorf("%s, %v: stored %q", refusal.Name, c, f.stored())
+			}
+		}
+	}
+}
+
+func TestProducerTakesADuplicateForItsOwnAfterACertainRefusal(t *testing.T) {
+	for _, refusal := range []refusalCase{{Status: 413}, {Status: 400, Code: "invalid-json"}, {Status: 429, Code: "bucket-full"}} {
+		f := &fake{mediaType: "text/plain", refuse: []http.Handler{refusal}, cut: func(n int) int { return 1 - n }}
+		p := serve(t, f).Producer("p", 0, "text/plain")
+		if _, err := p.Append(t.Context(), []byte("a")); err == nil {
+			t.Fatal("no error")
+		}
+		if _, err := p.Append(t.Context(), []byte("b")); err != nil || f.stored() != "b" || f.sent() != 3 {
+			t.Errorf("after %v: %v, stored %q in %d requests", refusal, err, f.stored(), f.sent())
+		}
 	}
 }
 

@@ -117,19 +117,6 @@ func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
 	}
 }
 
-func TestAFullBucketLeavesAProducerUsableUnlessAnAttemptMayBeStored(t *testing.T) {
-	full, unavailable := refusalCase{Status: 429, Code: "bucket-full"}, refusalCase{Status: 503}
-	for usable, answers := range map[bool][]http.Handler{true: {full}, false: {unavailable, full}} {
-		p := serve(t, &fake{mediaType: "text/plain", refuse: answers, lastSeq: -1}).Producer("p", 0, "text/plain")
-		if _, err := p.Append(t.Context(), []byte("a")); err == nil {
-			t.Fatal("the append has succeeded")
-		}
-		if _, err := p.Append(t.Context(), []byte("b")); (err == nil) != usable {
-			t.Errorf("after %v: %v", answers, err)
-		}
-	}
-}
-
 func TestRetriesWithoutAHookWarnOnce(t *testing.T) {
 	var logged bytes.Buffer
 	defer log.SetOutput(log.Writer())

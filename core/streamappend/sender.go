@@ -151,6 +151,7 @@ func (s *sender) adapt(batch []item, n, size int, err error) ([]item, error) {
 	}
 	expected, _ := strconv.ParseUint(refused.Expected, 10, 64) // 0 unless there is a gap
 	tooLarge, invalid := refused.Status == http.StatusRequestEntityTooLarge, refused.Status == http.StatusBadRequest
+	s.inDoubt = s.inDoubt || invalid && refused.Code == "" // a proxy may have forwarded the request
 	switch first := batch[0]; {
 	case s.resumable && expected > s.seq:
 		s.skipTo(expected)
