@@ -7,7 +7,8 @@
 //     confirmed that offset. If the connection breaks earlier, the same bytes are requested again.
 //   - Only idempotent requests are retried. Create, Head, Close and reads are retried after a lost connection, 408, 429 or 5xx, with
 //     exponential backoff or as Retry-After specifies. A plain Append is not, because it may have been stored. A Producer's
-//     append is, because the server deduplicates it. A 501 and the 429 of a full bucket are lasting, and end the call.
+//     append is, because the server deduplicates it. A 501 ends the call, and so does the 429 of a full bucket unless
+//     Retry.Attempts sets no limit.
 //   - No call retries in silence: see Retry.OnFailure. One that runs out of attempts returns the last failure.
 //   - A status 2xx is a success only if the response is the protocol's answer to the request. Any other,
 //     such as a proxy's page, is ErrUnconfirmed and counts as a lost connection.

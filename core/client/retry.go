@@ -14,12 +14,14 @@ import (
 // Retry is the policy for retrying temporary failures.
 type Retry struct {
 	// Attempts limits consecutive failed attempts, including the first. 0 means 8; a negative number retries until the context ends.
+	// Only then does a call wait for room in a full bucket.
 	Attempts int
 	// First is the pause after the first failure, doubled up to Max; the defaults are 100 ms and 10 s. Pauses have 20% jitter, so that
 	// clients do not all retry at once. A longer Retry-After takes precedence.
 	First, Max time.Duration
 	// OnFailure, if set, is called with the first of consecutive failures if it will be retried. It may be called concurrently.
 	// Without it, such failures cause one warning in slog's default logger, unless a live read reconnects at its first attempt.
+	// A wait for room in a full bucket is reported even if other failures came first.
 	OnFailure func(error)
 }
 
@@ -36,6 +38,7 @@ type retries struct {
 	backoff.Backoff
 	stream *Stream
 	live   bool // the operation has had a success, and goes on
+	full   bool // a full bucket has been reported
 }
 
 func (s *Stream) retries() retries {
@@ -54,21 +57,25 @@ func (r *retries) failed(ctx context.Context, err error) error {
 		return ctx.Err()
 	}
 	next, most := r.Next(), r.stream.retry.Attempts
-	if !temporary(err) || (most > 0 && r.Failures >= most) {
+	full := isBucketFull(err)
+	again := temporary(err) || full && most < 0
+	if !again || (most > 0 && r.Failures >= most) {
 		return err
 	}
-	r.report(ctx, err)
+	r.report(ctx, err, full && !r.full)
+	r.full = r.full || full
 	return r.stream.pause(ctx, max(requestedDelay(err), next))
 }
 
 // report tells the application once why consecutive attempts fail. Live connections break routinely, so that alone is not logged.
-func (r *retries) report(ctx context.Context, err error) {
+// A failure that is urgent is told in any case.
+func (r *retries) report(ctx context.Context, err error, urgent bool) {
 	switch notify := r.stream.retry.OnFailure; {
 	case notify != nil:
-		if r.Failures == 1 {
+		if urgent || r.Failures == 1 {
 			notify(err)
 		}
-	case r.live && r.Failures == 2, !r.live && r.Failures == 1:
+	case urgent, r.live && r.Failures == 2, !r.live && r.Failures == 1:
 		slog.WarnContext(ctx, "ursula: retrying after a failure; to handle this yourself, set Retry.OnFailure",
 			"url", withoutSecrets(r.stream.URL()), "error", withoutSecrets(err.Error()))
 	}
@@ -89,6 +96,11 @@ func temporary(err error) bool {
 		return true
 	}
 	return !errors.Is(err, ErrProtocol) && !errors.Is(err, ErrRewound) && !errors.Is(err, ErrTooLarge)
+}
+
+func isBucketFull(err error) bool {
+	refused, ok := errors.AsType[*Error](err)
+	return ok && refused.Code == codeBucketFull
 }
 
 // requestedDelay returns the pause that the server asked for.

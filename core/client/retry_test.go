@@ -21,6 +21,7 @@ type refusalCase struct {
 	Name, Code string
 	Status     int
 	Lasting    bool
+	Awaited    bool
 }
 
 func refusalTable(t *testing.T) (table struct{ Answers, Transport []refusalCase }) {
@@ -117,6 +118,22 @@ func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
 	}
 }
 
+func TestUnlimitedAttemptsOutlastOnlyTheAwaitedRefusals(t *testing.T) {
+	for _, c := range refusalTable(t).Answers {
+		f := &fake{mediaType: "text/plain", refuse: []http.Handler{refusalCase{Status: 503}, c, c, c}}
+		s := serve(t, f)
+		var causes []error
+		s.retry.Attempts, s.retry.OnFailure = -1, func(err error) { causes = append(causes, err) }
+		_, err := s.Producer("p", 0, "text/plain").Append(t.Context(), []byte("a"))
+		if ends := c.Lasting && !c.Awaited; (err != nil) != ends || (f.stored() == "") != ends {
+			t.Errorf("%s: %v, stored %q", c.Name, err, f.stored())
+		}
+		if c.Awaited && (len(causes) != 2 || !isBucketFull(causes[1])) || !c.Awaited && len(causes) != 1 {
+			t.Errorf("%s: the hook got %v", c.Name, causes)
+		}
+	}
+}
+
 func TestRetriesWithoutAHookWarnOnce(t *testing.T) {
 	var logged bytes.Buffer
 	defer log.SetOutput(log.Writer())
@@ -139,7 +156,9 @@ func TestRetriesWithoutAHookWarnOnce(t *testing.T) {
 	attempts.worked()
 	fail(1, 1) // a live read's connection has broken
 	fail(4, 2)
+	s.retry.Attempts, cause = -1, &Error{Status: 429, Code: codeBucketFull, Detail: "no route"}
+	fail(4, 3)
 	s.retry.OnFailure = func(error) {}
 	attempts.worked()
-	fail(4, 2)
+	fail(4, 3)
 }
