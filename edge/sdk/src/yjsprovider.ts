@@ -71,7 +71,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     },
     marks: markRanges(),
     prelude: keepHistory ? { update: markUpdate(), ranges: markRanges() } : undefined,
-    warning: () => (keepHistory === undefined && !doc.gc && !isMarked(doc) ? new Error(unmarked) : undefined),
+    warning: () => (keepHistory === undefined && !doc.gc && !isMarked(doc) ? unmarked : undefined),
     replica: () => replicaOf(Y, doc),
     observe(edited, changed) {
       onRelease = changed;

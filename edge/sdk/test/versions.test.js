@@ -108,13 +108,14 @@ test("the mark is uploaded first and once, and outlasts a snapshot by a client t
 });
 
 test("only an editor with gc: false and no option is warned, and other documents still shrink", async (t) => {
+  const { mock } = t.mock.method(console, "warn", () => undefined);
   const stream = bucket.stream(fresh());
   const [warned, silenced, plain] = [await open(t, stream, { doc: new Y.Doc({ gc: false }), snapshotEvery: Infinity }), await open(t, stream, { ...editor(), keepHistory: false }), await open(t, stream, publisher)];
   await revise(warned);
   await until(() => read(plain.doc) === read(warned.doc));
   await compact(stream, plain);
-  assert.match(warned.errors[0].message, /keepHistory/);
-  assert.deepEqual([warned.errors.length, silenced.errors, plain.errors, plain.doc.gc], [1, [], [], true]);
+  assert.equal(mock.calls.filter(({ arguments: [text] }) => text.includes(stream.url) && text.includes("keepHistory")).length, 1);
+  assert.deepEqual([warned.errors, silenced.errors, plain.errors, plain.doc.gc], [[], [], [], true]);
   assert.ok(!Buffer.from((await stream.bootstrap()).snapshot.data).includes("100"));
 });
 

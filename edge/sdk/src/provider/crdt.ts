@@ -44,7 +44,7 @@ export interface Local<Doc extends object = object> {
   /** An update that the stream must have before this client's edits. */
   readonly prelude?: Contents & { update: Uint8Array };
   /** Returns what the application should know about its document, once that is loaded. */
-  warning?(): Error | undefined;
+  warning?(): string | undefined;
   /** Returns an empty document of the same kind. */
   replica(): Replica;
 }
