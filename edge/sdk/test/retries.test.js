@@ -140,3 +140,14 @@ for (const [name, start] of Object.entries(loops)) {
     assert.deepEqual([new Set(causes).size, errors.mock.callCount()], [causes.length, 0]);
   });
 }
+
+test("a provider takes a proxy's 501 for an outage, and does not call onError", async () => {
+  const [causes, errors] = [[], []];
+  let sent = 0;
+  const backoff = { ...quick, onFailedAttempt: (error) => causes.push(error) };
+  const bucket = new Bucket(server, { backoff, fetch: async () => (sent++, answer({ status: 501 })) });
+  const provider = connectYjs(new Y.Doc(), bucket.stream("a"), { onError: (error) => errors.push(error) });
+  while (sent < 5) await pause(1);
+  await provider.destroy();
+  assert.deepEqual([causes[0].status, errors], [501, []]);
+});

@@ -1,12 +1,12 @@
 import type { Credential } from "../credential.js";
-import { asError, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
+import { asError, hasStatus, isErrorPage, isTemporary, UrsulaError } from "../errors.js";
 import type { Outage } from "../outage.js";
 import { Condition } from "../wait.js";
 
 type Kind = "read" | "write" | "content" | "history" | "waiting" | "storage" | "connection";
 
-/** Reports whether the server has refused a request, and did not just fail to serve it. */
-export const isRefusal = (error: unknown): error is UrsulaError => !isTemporary(error);
+/** Reports whether the server has refused a request, and did not just fail to serve it. Only a proxy sends 501. */
+export const isRefusal = (error: unknown): error is UrsulaError => !isTemporary(error) && !hasStatus(error, 501);
 
 /** The current errors of a provider. Its parts also wait on `changed` for any change of its state. */
 export class Faults {
