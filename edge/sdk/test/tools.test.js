@@ -14,7 +14,7 @@ const chats = long ? [0, 1, 2, 3].map((seed) => [seed, 6, 1]) : [[0, 2, 1], [1, 
 function open(backend, { onChunk = () => {}, options } = {}) {
   const { ai } = backend.stack;
   const page = { runs: [], gone: false };
-  const send = (url, init) => (page.gone ? new Promise(() => {}) : backend.handle(new Request(new URL(url, "http://backend.invalid"), { ...init, signal: undefined })));
+  const send = (url, init) => (page.gone ? Promise.resolve(new Response(null, { status: 403 })) : backend.handle(new Request(new URL(url, "http://backend.invalid"), { ...init, signal: undefined })));
   const call = (method) => async (request) => {
     const chunks = await chatTransport({ fetch: send, merge: backend.id < "8" })[method](request);
     return chunks?.pipeThrough(new TransformStream({ transform: (chunk, to) => (onChunk(), page.gone || to.enqueue(chunk)) })) ?? null;
@@ -47,7 +47,8 @@ async function run(stack, script, { saved = false, shown, held } = {}) {
   if (!first.gone && shown === undefined) return { backend, chunks, outcome: backend.outcome(result, first.runs) };
   await backend.load();
   const before = backend.received(first.runs);
-  second = open(backend);
+  const unexpected = ({ toolCall }) => assert.fail(`a finished chat has delivered ${toolCall.toolCallId}`);
+  second = open(backend, { options: first.gone ? {} : { onToolCall: unexpected } });
   return { outcome: backend.outcome(await second.converse(saved), [...before, ...second.runs]) };
 }
 
@@ -77,6 +78,12 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
       }));
     });
   }
+
+  test(`AI SDK ${version}: a replay delivers no server-side call that has ended, and shows it as it was`, async () => {
+    const step = (n) => [{ tool: "server", input: { name: `${n}a`, fails: true } }, { tool: "server", input: { name: `${n}b` } }];
+    const script = { turns: [[step(0), step(1)]] };
+    assert.deepEqual((await run(stack, script, { shown: Infinity })).outcome, (await run(stack, script)).outcome);
+  });
 
   test(`AI SDK ${version}: tabs that approve one call, at once or later, run it once and see the same`, async () => {
     const backend = new Backend(stack, { turns: [[...oneStep("guarded").turns[0], [{ tool: "server", input: { name: "next" } }]]] });

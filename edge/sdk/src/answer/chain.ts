@@ -1,6 +1,6 @@
 import type { Answer } from "./answer.js";
 import { attemptOf, Calls, followUpId, maxAttempts } from "./followup.js";
-import { chunksOf, chunksOfTool, type Fields, isCall, isResult, lastStep, type Message, resultOf, silent } from "./message.js";
+import { chunksOf, chunksOfTool, type Fields, isCall, isResult, lastStep, type Message, resultOf, silent, unannounced } from "./message.js";
 
 /**
  * What the page has of the message. After `resume` it starts from nothing. With `send` and `join` it has all that precedes the answer,
@@ -23,6 +23,22 @@ function callsIn(chunks: readonly Fields[]): Map<Fields, Fields | undefined> {
 }
 
 const openCallsIn = (chunks: readonly Fields[]): Fields[] => [...callsIn(chunks)].flatMap(([call, result]) => (result ? [] : [call]));
+
+/** Keeps the calls that have their result among the chunks from `onToolCall`. Only an output clears the raw input that `silent` leaves in a part. */
+function muted(chunks: readonly Fields[]): Fields[] {
+  const [calls, inputs] = [callsIn(chunks), new Map<unknown, number[]>()];
+  const result = chunks.map((chunk) => [chunk]);
+  for (const [index, chunk] of chunks.entries()) {
+    if (chunk.type === "start-step") inputs.clear();
+    if (!chunk.type.startsWith("tool-input-")) continue;
+    const [places, outcome] = [inputs.get(chunk.toolCallId) ?? [], calls.get(chunk)?.type];
+    places.push(index);
+    inputs.set(chunk.toolCallId, places);
+    if (outcome === "tool-output-available") result[index] = silent(chunk);
+    else if (outcome) for (const place of places) result[place] = place === places[0] ? [unannounced(Object.assign({}, chunks[place], chunk))] : [];
+  }
+  return result.flat();
+}
 
 const refersToCall = ({ type }: Fields): boolean => type.startsWith("tool-output-") || type === "tool-approval-response";
 
@@ -112,10 +128,9 @@ export class Chain {
       const { answer } = this;
       await answer.catchUp();
       const own = this.#take();
-      const [calls, open] = [callsIn(own), openCallsIn(own)];
+      const open = openCallsIn(own);
       if (typeof answer.end === "object") return chunks.concat(open[0] ? own.slice(0, own.indexOf(open[0])) : own);
-      const muted = replay && answer.continues !== undefined;
-      chunks = chunks.concat(own.flatMap((chunk) => (muted && calls.get(chunk)?.type === "tool-output-available" ? silent(chunk) : chunk)));
+      chunks = chunks.concat(replay && answer.continues !== undefined ? muted(own) : own);
       const next = (replay || (answer.end && open.length > 0)) && (await this.#followUp());
       if (!next) return chunks;
       answer.close();

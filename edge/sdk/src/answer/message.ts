@@ -55,6 +55,12 @@ function verbatim(part: Fields): Fields {
   return Object.defineProperties(chunk, { data: { value: {}, configurable: true }, transient: { get: become, configurable: true } });
 }
 
+/** Returns a chunk with the effect of a call and the chunks of its input, which does not reach `onToolCall`. */
+export function unannounced({ dynamic, toolName, toolCallId, input, title, toolMetadata, providerExecuted, providerMetadata: callProviderMetadata }: Fields): Fields {
+  const name = dynamic ? { type: "dynamic-tool", toolName } : { type: `tool-${String(toolName)}` };
+  return verbatim({ ...name, toolCallId, state: "input-available", input, title, toolMetadata, providerExecuted, callProviderMetadata });
+}
+
 export function chunksOfTool(part: Fields): Fields[] {
   const { type, state, toolCallId, input, title, toolMetadata, providerExecuted, callProviderMetadata: providerMetadata } = part;
   const name = type === "dynamic-tool" ? { toolName: part.toolName, dynamic: true } : { toolName: type.slice("tool-".length) };
