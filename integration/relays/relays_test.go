@@ -65,6 +65,7 @@ func TestRelays(t *testing.T) {
 			r.url = b.start(t, counter.URL, keys.Token)
 			r.user = wire.Over(r.url, browser{})
 			t.Run("authorizes", r.authorizes)
+			t.Run("hides the source of a fork", func(t *testing.T) { r.hidesSource(t, server.String(), keys.Token) })
 			t.Run("passes headers", r.passesHeaders)
 			t.Run("streams", r.streams)
 			t.Run("ends abandoned reads", r.endsAbandonedReads)
@@ -92,6 +93,18 @@ func (r *relay) authorizes(t *testing.T) {
 		r.expect(t, 403, "GET", target, "")
 	}
 	r.expect(t, 403, "PUT", "fork", "", wire.Field{Name: "Stream-Forked-From", Value: wire.Root + "secret"})
+}
+
+// hidesSource relies on the relay, because the server sees the backend's token, which may read all.
+func (r *relay) hidesSource(t *testing.T, server, token string) {
+	backend, bearer := wire.New(server), wire.Field{Name: "Authorization", Value: "Bearer " + token}
+	_, err := backend.Create(t.Context(), "secret", nil, bearer)
+	check(t, err)
+	_, err = backend.Create(t.Context(), "shared", nil, bearer, wire.Field{Name: "Stream-Forked-From", Value: wire.Root + "secret"})
+	check(t, err)
+	if head := r.expect(t, 200, "HEAD", "shared", "").Header; head.Get("Stream-Forked-From")+head.Get("Stream-Fork-Offset") != "" {
+		t.Errorf("the user sees the source: %v", head)
+	}
 }
 
 func (r *relay) passesHeaders(t *testing.T) {
