@@ -937,7 +937,7 @@ paths:
           in: query
           description: |
             Like `usage`, but list only the deleted or expired streams that forks still pin. Servers up to 0.7 ignore both
-            parameters, so check `status`.
+            parameters, so check `deleted` in the response.
           schema: { type: boolean, default: false }
         - &prefixParameter
           name: prefix
@@ -971,6 +971,7 @@ paths:
                 properties:
                   bucket_id: { type: string }
                   prefix: { type: string }
+                  deleted: { type: boolean, description: "True if the request has `deleted=true`, and otherwise absent." }
                   stream_count: { type: integer }
                   streams:
                     type: array

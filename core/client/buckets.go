@@ -235,7 +235,11 @@ func entries[T any](ctx context.Context, b *Bucket, selection url.Values) iter.S
 		for {
 			var page listingPage[T]
 			r := request{op: "list", method: http.MethodGet, query: query, document: objectWith("streams", "has_more")}
-			if err := b.listing.doJSON(ctx, r, nil, &page); err != nil {
+			err := b.listing.doJSON(ctx, r, nil, &page)
+			if err == nil && query.Has("deleted") && !page.Deleted {
+				err = errNoDeleted
+			}
+			if err != nil {
 				yield(*new(T), err)
 				return
 			}
@@ -256,4 +260,5 @@ type listingPage[T any] struct {
 	Streams []T    `json:"streams"`
 	Next    string `json:"next_cursor"`
 	More    bool   `json:"has_more"`
+	Deleted bool   `json:"deleted"`
 }

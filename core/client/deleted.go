@@ -18,18 +18,11 @@ type DeletedStream struct {
 	Forks []string `json:"forks"`
 }
 
-// DeletedStreams is like Streams, for the deleted or expired streams that forks still read and that the client
-// may read. It reports no attributes. If a server before release 0.8 answers with other streams, the error
+var errNoDeleted = fmt.Errorf("listing deleted streams needs a server of release 0.8: %w", errors.ErrUnsupported)
+
+// DeletedStreams is like Streams, for the deleted or expired streams that forks still read and that
+// the client may read. It reports no attributes. With a server before release 0.8, the error
 // matches errors.ErrUnsupported.
 func (b *Bucket) DeletedStreams(ctx context.Context, prefix string) iter.Seq2[DeletedStream, error] {
-	return func(yield func(DeletedStream, error) bool) {
-		for s, err := range entries[DeletedStream](ctx, b, url.Values{"prefix": {prefix}, "deleted": {"true"}}) {
-			if err == nil && s.Status != "deleted" {
-				s, err = DeletedStream{}, fmt.Errorf("listing deleted streams needs a server of release 0.8: %w", errors.ErrUnsupported)
-			}
-			if !yield(s, err) || err != nil {
-				return
-			}
-		}
-	}
+	return entries[DeletedStream](ctx, b, url.Values{"prefix": {prefix}, "deleted": {"true"}})
 }

@@ -51,7 +51,7 @@ func parseSelection(query url.Values) (which stream.Selection, err error) {
 // listCharges returns a page of the selected streams that the client may read. The cursor is a
 // name too, so a page ends with such a stream, and is empty only at the end of the listing.
 func (h *streamLister) listCharges(r *http.Request, bucket string, which stream.Selection, q listQuery) (*streamList, error) {
-	list := &streamList{Bucket: bucket, Prefix: q.prefix, Streams: []streamDocument{}}
+	list := &streamList{Bucket: bucket, Prefix: q.prefix, Deleted: which == stream.PinnedDeleted, Streams: []streamDocument{}}
 	after, limit := stream.Name(bucket+"/"+q.after), q.limit
 	for range maxSkippedPages {
 		found, more, err := h.buckets.Charges(r.Context(), which, bucket+"/"+q.prefix, after, limit)

@@ -13,6 +13,7 @@ import (
 type streamList struct {
 	Bucket  string           `json:"bucket_id"`
 	Prefix  string           `json:"prefix"`
+	Deleted bool             `json:"deleted,omitempty"` // confirms deleted=true, which 0.7 ignores
 	Count   int              `json:"stream_count"`
 	Streams []streamDocument `json:"streams"`
 	Next    string           `json:"next_cursor,omitempty"`

@@ -315,9 +315,10 @@ class Streams(Case):
         self.link.faults = [one]
         names = [entry["stream_id"] for entry in self.bucket.streams()]
         self.assertEqual(names, [self.stream.name, "z"])
-        self.link.faults = [one]
-        with self.assertRaisesRegex(RuntimeError, "0.8"):
-            next(self.bucket.streams(deleted=True))
+        for prefix in "", "none":
+            self.link.faults = [one]
+            with self.assertRaisesRegex(RuntimeError, "0.8"):
+                list(self.bucket.streams(prefix, deleted=True))
 
     def test_signed_urls(self) -> None:
         bucket = Bucket(signed_server, http=client)

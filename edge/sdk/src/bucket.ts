@@ -146,7 +146,6 @@ export class Bucket {
 
   async *#listDeleted(prefix: string, signal: AbortSignal): AsyncGenerator<DeletedStream> {
     for await (const e of this.#entries({ prefix, deleted: "true" }, signal)) {
-      if (e.status !== "deleted") throw new Error("listing deleted streams needs a server of release 0.8");
       yield { name: e.stream_id, contentType: e.content_type, size: e.size, forkCount: e.fork_count ?? 0, forks: e.forks ?? [] };
     }
   }
@@ -154,7 +153,8 @@ export class Bucket {
   async *#entries(query: Record<string, string>, signal?: AbortSignal): AsyncGenerator<Entry> {
     for (let after = "", more = true; more; ) {
       const response = await this.#connection.request(withQuery(this.#urls.listing, { ...query, after }), { signal, proof: isListing });
-      const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean };
+      const page = (await response.json()) as { streams: Entry[]; next_cursor?: string; has_more: boolean; deleted?: boolean };
+      if ("deleted" in query && page.deleted !== true) throw new Error("listing deleted streams needs a server of release 0.8");
       yield* page.streams;
       [after, more] = [page.next_cursor ?? "", page.has_more];
     }

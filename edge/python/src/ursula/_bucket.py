@@ -90,9 +90,9 @@ class AsyncBucket:
             page = (
                 await self._connection.request(request, has_fields("streams"))
             ).json()
+            if deleted and not page.get("deleted"):
+                raise RuntimeError("listing deleted streams needs a server of 0.8")
             for entry in page["streams"]:
-                if deleted and entry["status"].lower() != "deleted":
-                    raise RuntimeError("listing deleted streams needs a server of 0.8")
                 yield entry
             if not page["has_more"]:
                 return
