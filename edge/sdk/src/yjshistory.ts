@@ -16,3 +16,13 @@ export const markUpdate = (): Uint8Array => concat([1, 1, client, 0, 0, 1, 1, cl
 export const includesMark = (ranges: Ranges): boolean => ranges.authors.has(String(client));
 
 export const isMarked = ({ store }: Y.Doc): boolean => store.clients.has(client);
+
+/** Ends a document's garbage collection in the transaction that brings the mark, from whatever source. It returns a function that stops watching. */
+export function obeyMark(doc: Y.Doc): () => void {
+  const check = (): void => {
+    if (isMarked(doc)) doc.gc = false;
+  };
+  check();
+  doc.on("beforeObserverCalls", check);
+  return () => { doc.off("beforeObserverCalls", check); };
+}

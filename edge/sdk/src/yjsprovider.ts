@@ -5,7 +5,7 @@ import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
-import { isMarked, markRanges, markUpdate } from "./yjshistory.js";
+import { isMarked, markRanges, markUpdate, obeyMark } from "./yjshistory.js";
 import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
 import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
@@ -42,7 +42,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
   // Yjs tells its structures apart by their classes. With another copy's, text reads as empty and is exported as deleted.
   if (!(doc instanceof Y.Doc)) throw new TypeError(anotherCopy);
   const { awareness, keepHistory } = options;
-  if (keepHistory || isMarked(doc)) doc.gc = false;
+  if (keepHistory) doc.gc = false;
   const origin = Symbol("ursula");
   const unsynced = new Error("a subdocument has content and no provider: call connectYjs for it, with a stream of its own");
   const held = (): number => (doc.store.pendingStructs?.update.length ?? 0) + (doc.store.pendingDs?.length ?? 0);
@@ -52,10 +52,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     formats: [jsonFormat, framedFormat],
     apply(updates) {
       const before = held();
-      Y.transact(doc, () => {
-        for (const update of updates) Y.applyUpdate(doc, update, origin);
-        if (isMarked(doc)) doc.gc = false; // the mark may come from another tab, and not through a replica
-      }, origin, false);
+      Y.transact(doc, () => { for (const update of updates) Y.applyUpdate(doc, update, origin); }, origin, false);
       if (onRelease && held() < before) queueMicrotask(onRelease); // imports of the application may have waited for these
     },
     version: () => versionOf(Y, doc),
@@ -64,8 +61,10 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     inspect: (update) => ({ ranges: rangesOf(Y, Y.decodeUpdate(update)) }),
     flaw: () => ([...doc.subdocs].some(isUnsynced) ? unsynced : undefined),
     async draft(fill) {
-      const draft = new Y.Doc();
+      const draft = new Y.Doc({ gc: doc.gc });
+      obeyMark(draft);
       await fill(draft);
+      if (keepHistory) Y.applyUpdate(draft, markUpdate()); // the content may overtake the outbox
       if ([...draft.subdocs].some(isUnsynced)) throw unsynced;
       return Y.encodeStateAsUpdate(draft);
     },
@@ -91,6 +90,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
       const onSubdocs = ({ added }: { added: Set<Y.Doc> }): void => {
         for (const subdoc of added) subdoc.on("update", onSubdocUpdate);
       };
+      const unwatch = obeyMark(doc);
       listen();
       doc.on("afterTransactionCleanup", onCleanup);
       doc.on("afterAllTransactions", listen);
@@ -98,6 +98,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
       onSubdocs({ added: doc.subdocs });
       providers.set(doc, (providers.get(doc) ?? 0) + 1);
       return () => {
+        unwatch();
         doc.off("afterTransactionCleanup", onCleanup);
         doc.off("afterAllTransactions", listen);
         doc.off("update", onUpdate);

@@ -131,3 +131,56 @@ test("loro: snapshots and the local copy have the whole history", async (t) => {
   await backend.provider.destroy();
   for (const options of [{}, { storage }]) assert.equal(read((await open(t, stream, options, loro)).doc.forkAt(version)), draft);
 });
+
+// Returns a document's state with a version that needs deleted content.
+function revised(doc = new Y.Doc({ gc: false })) {
+  doc.getText("t").insert(0, draft);
+  const version = Y.snapshot(doc);
+  doc.getText("t").delete(13, 3);
+  return { state: yjs.encode(doc), version };
+}
+
+const isMarked = (message) => Y.decodeUpdate(Buffer.from(message, "base64")).structs.some(({ id }) => id.client === 0x75727375);
+
+test("initial content keeps the history that it imports", async (t) => {
+  const [stream, { state, version }] = [bucket.stream(fresh()), revised()];
+  // The editor's own mark does not arrive, so the content must bring one.
+  const intercept = (_, { method, headers }) => method === "POST" && !new Headers(headers).has("If-Match") && new Response(null, { status: 503 });
+  await openDocument(t, yjs, stream, { ...editor(), intercept }).provider.initialize((doc) => Y.applyUpdate(doc, state));
+  await compact(stream, await open(t, stream, publisher));
+  assert.equal(await shown(t, stream, version), draft);
+});
+
+for (const initial of [false, true]) {
+  test(`a marked document keeps its history when it is imported${initial ? " as initial content" : ""}`, async (t) => {
+    const [source, stream] = [await open(t, bucket.stream(fresh()), editor()), bucket.stream(fresh())];
+    const version = await revise(source);
+    const [{ doc, provider }, fill] = [await open(t, stream), (into) => Y.applyUpdate(into, yjs.encode(source.doc))];
+    if (initial) await provider.initialize(fill);
+    else fill(doc);
+    await provider.flush();
+    assert.equal(await shown(t, stream, version), draft);
+  });
+}
+
+test("offline edits follow the mark, also if a tab without the option uploads them", async (t) => {
+  const [stream, storage] = [await create(fresh(), json), memoryStorage()];
+  const author = openDocument(t, yjs, stream, { ...editor(), storage, intercept: () => Promise.reject(new TypeError("fetch failed")) });
+  const { version } = revised(author.doc);
+  await author.provider.destroy();
+  await compact(stream, await open(t, stream, { ...publisher, storage }));
+  assert.equal(await shown(t, stream, version), draft);
+});
+
+test("after a restore has lost the mark, it is uploaded before unsent edits", async (t) => {
+  const [stream, before] = [await create(fresh(), json), await create(fresh(), json)];
+  // Another stream leaves the editor as a restore does: with the mark, an unsent edit and a stream without either.
+  const author = await open(t, before, editor());
+  await author.provider.flush();
+  await author.provider.destroy();
+  const [storage, other] = [memoryStorage(), new Y.Doc()];
+  yjs.type(other, "a");
+  await storage.add({ producer: "__ds-tmp-1", seq: 0, update: yjs.encode(other) });
+  await openDocument(t, yjs, stream, { ...editor(), doc: author.doc, storage }).provider.flush();
+  assert.ok(isMarked((await stream.bootstrap()).messages[0]));
+});

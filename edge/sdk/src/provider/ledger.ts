@@ -94,6 +94,10 @@ export class Ledger {
       this.mirror?.refresh();
       missing = this.#unaccounted(missing);
     }
+    if (!missing.empty && this.local.prelude) {
+      this.addPrelude();
+      missing = this.#unaccounted(missing);
+    }
     if (!missing.empty) {
       const update = this.local.export(missing);
       const { ranges, flaw } = this.local.inspect(update);
@@ -256,6 +260,7 @@ export class Ledger {
     const { size } = this.#unaccounted(contents.ranges);
     if (size === 0) return;
     this.#accounted += size;
+    this.addPrelude(); // the tab that uploads the edit may have no prelude
     this.outbox.add(update, contents, this.identity);
     this.faults.changed.notify();
   }
