@@ -1,8 +1,9 @@
 // Initial content is set exactly once.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Stream } from "@ursula/sdk";
 import { kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
-import { bucket, create, fresh, json, until } from "./setup.js";
+import { backoff, bucket, create, fresh, json, token, until } from "./setup.js";
 
 const offline = () => Promise.reject(new TypeError("fetch failed"));
 const never = () => assert.fail("the document has had content");
@@ -102,4 +103,42 @@ test("yjs: the mark of history is no content", async (t) => {
   const editors = [0, 1].map(() => openDocument(t, kinds.yjs, stream, { keepHistory: true }));
   await Promise.all(editors.map(({ provider }) => provider.initialize((draft) => kinds.yjs.type(draft, "a"))));
   assert.equal(await readAnew(t, kinds.yjs, stream), "a");
+});
+
+for (const [name, kind] of Object.entries(kinds)) {
+  test(`${name}: of editors that import the same template, one is told that it was first`, async (t) => {
+    const [stream, intercept, template] = [await create(fresh(), json), together(2), kind.create()];
+    kind.type(template, "a");
+    const editors = [0, 1].map(() => openDocument(t, kind, stream, { intercept }));
+    const won = await Promise.all(editors.map(({ provider }) => provider.initialize((draft) => kind.apply(draft, kind.encode(template)))));
+    assert.deepEqual([won.sort(), await readAnew(t, kind, stream)], [[false, true], "a"]);
+  });
+}
+
+// A proxy that compresses responses weakens their ETag, or changes it.
+const withEtag = (change) => async (url, init) => {
+  const response = await fetch(url, init);
+  if (init.method !== "HEAD" || !response.ok) return response;
+  const changed = new Response(null, response);
+  changed.headers.set("ETag", change(response.headers.get("ETag")));
+  return changed;
+};
+const errorPage = async (url, init) => (init.method === "POST" ? new Response("<html>", { status: 404 }) : fetch(url, init));
+
+for (const [cause, proxy, expected] of [["a weak ETag", withEtag((tag) => `W/${tag}`), true], ["a changed ETag", withEtag(() => '"other"'), 412], ["an error page", errorPage, 404]]) {
+  test(`behind a proxy with ${cause}, it succeeds or tells why it waits`, async (t) => {
+    const [stop, { url }] = [new AbortController(), await create(fresh(), json)];
+    let posts = 0;
+    const send = (to, init) => (init.method === "POST" && ++posts > 5 && stop.abort("silent"), proxy(to, init));
+    const onFailedAttempt = (error) => stop.abort(error.status);
+    const provider = kinds.yjs.connect(kinds.yjs.create(), new Stream(url, { token, backoff: { ...backoff, onFailedAttempt }, fetch: send }));
+    t.after(() => provider.destroy());
+    assert.equal(await provider.initialize((draft) => kinds.yjs.type(draft, "a"), stop).catch((reason) => reason), expected);
+  });
+}
+
+test("an append that a browser or proxy repeats still counts as the first", async (t) => {
+  const intercept = async (url, init) => void (init.method === "POST" && (await fetch(url, init)));
+  const { doc, provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()), { intercept });
+  assert.deepEqual([await provider.initialize((draft) => kinds.yjs.type(draft, "a")), read(doc)], [true, "a"]);
 });

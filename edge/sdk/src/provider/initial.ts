@@ -1,7 +1,7 @@
 // Initial content. It bypasses the outbox and the document, because an update that has lost the race must never be merged.
-import type { BackoffOptions } from "@durable-streams/client";
 import { pauseAfter } from "../connection.js";
 import { hasStatus, UnknownOutcomeError } from "../errors.js";
+import type { Stream } from "../stream.js";
 import { abortable, sleep } from "../wait.js";
 import type { Faults } from "./faults.js";
 import type { Ledger } from "./ledger.js";
@@ -14,17 +14,19 @@ export class Initializer {
     private readonly session: Session,
     private readonly ledger: Ledger,
     private readonly faults: Faults,
-    private readonly backoff: Readonly<BackoffOptions>,
+    private readonly stream: Stream,
   ) {}
 
   /** Returns once the document has had content, and reports whether that is the update of `draft`, which it calls at most once. */
   async run(draft: () => Promise<Uint8Array>, signal: AbortSignal): Promise<boolean> {
-    const { session, ledger, faults, backoff } = this;
+    const { session, ledger, faults, stream: { backoff, client, url } } = this;
+    const outage = client.connection.outage(url);
     let own: { update: Uint8Array; ranges: Ranges } | undefined;
-    let sent = false; // from then on, only the stream can tell the outcome
+    let sent = false; // an append may have been stored, so only the stream can tell the outcome
+    let refused: string | undefined; // the last ETag that did not match
     for (let failures = 0; ; ) {
       signal.throwIfAborted();
-      if (this.#streamIsUsed()) return own !== undefined && ledger.mirror?.received.covers(own.ranges) === true;
+      if (this.#streamIsUsed()) return sent && own !== undefined && ledger.mirror?.received.covers(own.ranges) === true;
       if (!sent && session.phase !== "loading" && this.#hasContent(ledger.local.version())) return false;
       if (session.phase !== "online") {
         if (faults.readRefusal) throw faults.readRefusal;
@@ -34,16 +36,23 @@ export class Initializer {
         own = { update, ranges: ledger.local.inspect(update).ranges };
         if (!this.#hasContent(own.ranges)) return false;
       } else {
+        const sentBefore: boolean = sent;
+        let etag: string | undefined;
         try {
-          const etag = await abortable(session.etagOfMirror(signal), signal);
+          etag = await abortable(session.etagOfMirror(signal), signal);
           if (etag !== undefined && !this.#streamIsUsed()) {
             sent = true;
             await session.appendIf(etag, own.update, signal);
           }
         } catch (thrown) {
           const error = thrown instanceof UnknownOutcomeError ? thrown.cause : thrown;
-          if (!hasStatus(error, 412)) {
-            if (faults.isPermanent(error)) throw error;
+          if (hasStatus(thrown, 412)) sent = sentBefore; // the winner may have imported the same operations
+          if (hasStatus(error, 412) && etag !== refused) {
+            refused = etag;
+          } else {
+            signal.throwIfAborted();
+            if (!hasStatus(error, 412) && faults.isPermanent(error)) throw error;
+            outage.retrying(error);
             await sleep(pauseAfter(failures++, backoff, error), signal);
             continue;
           }

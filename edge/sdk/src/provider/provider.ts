@@ -53,7 +53,7 @@ export class Provider<Doc extends object = object> {
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
     this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.size > 0);
     this.#session = new Session(stream, ledger, this.#copy, faults, options, this.#presence);
-    this.#initializer = new Initializer(this.#session, ledger, faults, stream.backoff);
+    this.#initializer = new Initializer(this.#session, ledger, faults, stream);
     this.#listen();
     this.#session.run().catch(faults.report);
     void this.#publishStatus();

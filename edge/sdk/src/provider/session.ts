@@ -131,12 +131,12 @@ export class Session {
     return false;
   }
 
-  /** Returns the stream's ETag, if the mirror has all that the stream has with it. */
+  /** Returns the stream's ETag, if the mirror has all that the stream has with it. A proxy that compresses may have made it weak, and then it would never match. */
   async etagOfMirror(signal: AbortSignal): Promise<string | undefined> {
     const { mirror } = this.ledger;
     const { etag, offset, createdAt } = await this.#stream.head({ signal });
     if (!(await this.probe()) || !mirror || mirror !== this.ledger.mirror) return undefined;
-    return createdAt === mirror.createdAt && distance(mirror.offset, offset) <= 0 ? etag : undefined;
+    return createdAt === mirror.createdAt && distance(mirror.offset, offset) <= 0 ? etag.replace(/^W\//, "") : undefined;
   }
 
   /** Appends an update that is not in the outbox, if the stream has this ETag. It does not retry. */
