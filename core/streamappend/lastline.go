@@ -14,6 +14,7 @@ import (
 var (
 	errOtherLine = errors.New("the stream has another line")
 	errUnread    = errors.New("the stream cannot be compared")
+	errNoStart   = errors.New("it is unknown how much of the line the stream has")
 )
 
 // lastLine is the line of text that has a producer's highest sequence number. An earlier run may
@@ -60,6 +61,18 @@ func (l lastLine) storedBefore(ctx context.Context, end stream.Offset) (int, err
 	// Only a part that begins a line counts: "two" does not end with the start of "other".
 	feed := bytes.LastIndexByte(before, '\n')
 	start := before[feed+1:]
+	if l.mayBeginInside(start) { // the text before the line may lack a line feed
+		own, err := l.lastAppend(ctx, end, len(start))
+		switch {
+		case err != nil:
+			return 0, fmt.Errorf("%w: %w", errNoStart, err)
+		case own == len(start):
+		case bytes.HasSuffix(start, l.data[:own]):
+			return own, nil
+		default:
+			return 0, errOtherLine
+		}
+	}
 	switch {
 	case bytes.Equal(before, l.data):
 		return len(l.data), nil
@@ -69,6 +82,35 @@ func (l lastLine) storedBefore(ctx context.Context, end stream.Offset) (int, err
 		return 0, errUnread
 	}
 	return 0, errOtherLine
+}
+
+// mayBeginInside reports whether the line could begin after the first byte of text, which is not
+// longer than the line. It compares only a few bytes at each place, so that it takes linear time.
+func (l lastLine) mayBeginInside(text []byte) bool {
+	const compared = 64
+	for i := 1; i < len(text); i++ {
+		if bytes.HasPrefix(l.data, text[i:min(i+compared, len(text))]) {
+			return true
+		}
+	}
+	return false
+}
+
+// lastAppend returns how many of the size bytes before end belong to the append that ends there.
+// A producer never splits a line, so its last line cannot begin before its last append.
+func (l lastLine) lastAppend(ctx context.Context, end stream.Offset, size int) (int, error) {
+	from := end
+	from.Position -= uint64(size)
+	document, err := l.stream.BootstrapAfter(ctx, client.Offset(from.String()))
+	if err != nil {
+		return 0, err
+	}
+	for _, part := range document.Updates {
+		if size -= len(part); size == 0 && document.Snapshot == nil {
+			return len(part), nil
+		}
+	}
+	return 0, fmt.Errorf("the bootstrap shows no append that ends at %s", end)
 }
 
 // appendRest appends what the stream lacks of rest, which belongs at the given offset. Other runs

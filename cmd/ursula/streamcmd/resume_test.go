@@ -4,6 +4,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -34,6 +37,62 @@ func TestAnUnfinishedLineIsContinued(t *testing.T) {
 				expectContent(t, url, input)
 			}
 		}
+	}
+}
+
+// texts returns all texts of "a" and line feeds that have the given length.
+func texts(length int) []string {
+	if length == 0 {
+		return []string{""}
+	}
+	var all []string
+	for _, text := range texts(length - 1) {
+		all = append(all, text+"a", text+"\n")
+	}
+	return all
+}
+
+func TestEarlierTextIsNotTakenForPartOfALine(t *testing.T) {
+	s := newServer(t, 0)
+	for _, earlier := range slices.Concat(texts(0), texts(1), texts(2)) {
+		for _, whole := range texts(3) {
+			for _, cuts := range [][]int{{1, 3}, {2, 3}, {1, 2, 3}} {
+				url := s.create(typeText)
+				do(t, earlier, "append", url)
+				for _, n := range cuts {
+					mustImport(t, whole[:n], url)
+					expectContent(t, url, earlier+whole[:n])
+				}
+			}
+		}
+	}
+}
+
+func TestTextOfAnotherWriterIsNotTakenForPartOfALaterLine(t *testing.T) {
+	url := newServer(t, 0).create(typeText)
+	mustImport(t, "one\n", url)
+	do(t, "a", "append", url)
+	mustImport(t, "one\na", url)
+	mustImport(t, "one\naab\n", url)
+	expectContent(t, url, "one\naaab\n")
+}
+
+func TestALineWithAnUnknownStartIsRefused(t *testing.T) {
+	s := newServer(t, 0)
+	url := s.create(typeText)
+	do(t, "a", "append", url)
+	mustImport(t, "a", url)
+	relay := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.Out.URL.Scheme, r.Out.URL.Host = "http", strings.Split(url, "/")[2]
+		r.Out.URL.Path = strings.Replace(r.In.URL.Path, "bootstrap", "unknown", 1)
+	}})
+	defer relay.Close()
+	for _, input := range []string{"aa", "aab\n"} {
+		_, err := importing(t, input, relay.URL+"/v1/stream/"+path.Base(url))
+		if err == nil || !strings.Contains(err.Error(), "unknown how much of the line") {
+			t.Errorf("%q: %v", input, err)
+		}
+		expectContent(t, url, "aa")
 	}
 }
 
