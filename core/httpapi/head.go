@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"time"
 
@@ -15,7 +17,7 @@ func (h *readHandler) head(w http.ResponseWriter, r *http.Request, t target) err
 		return err
 	}
 	showSource, undecided := h.showsSource(r, &info)
-	if errors.Is(undecided, store.ErrElsewhere) && h.elsewhere(w, r) == nil {
+	if errors.Is(undecided, store.ErrElsewhere) && h.headElsewhere(w, r) {
 		return nil
 	}
 	head := w.Header()
@@ -48,6 +50,46 @@ func (h *readHandler) showsSource(r *http.Request, info *stream.Info) (bool, err
 		return false, nil
 	}
 	return h.auth.mayRead(r, info.Fork.Origin())
+}
+
+// sourceTimeout is how long HEAD waits for another server that may know more about a fork's source.
+const sourceTimeout = time.Second
+
+// headElsewhere passes on the response of another server if it is a 200 and comes in time.
+// Otherwise it writes nothing and returns false, because this server has an answer of its own.
+func (h *readHandler) headElsewhere(w http.ResponseWriter, r *http.Request) bool {
+	ctx, cancel := context.WithTimeout(r.Context(), sourceTimeout)
+	defer cancel()
+	answer := &heldHead{header: w.Header().Clone()}
+	if h.elsewhere(answer, r.WithContext(ctx)) != nil || answer.status != http.StatusOK {
+		return false
+	}
+	clear(w.Header())
+	maps.Copy(w.Header(), answer.header)
+	w.WriteHeader(http.StatusOK)
+	return true
+}
+
+// heldHead is a ResponseWriter that keeps the status and the headers, and sends nothing.
+type heldHead struct {
+	header http.Header
+	status int
+}
+
+// Header implements http.ResponseWriter.
+func (h *heldHead) Header() http.Header { return h.header }
+
+// WriteHeader implements http.ResponseWriter.
+func (h *heldHead) WriteHeader(status int) {
+	if h.status < http.StatusOK {
+		h.status = status
+	}
+}
+
+// Write implements http.ResponseWriter.
+func (h *heldHead) Write(p []byte) (int, error) {
+	h.WriteHeader(http.StatusOK)
+	return len(p), nil
 }
 
 // describeFork names the source of a fork and the fork point. Not every client may see them, so

@@ -181,14 +181,22 @@ func TestHeadHidesASourceThatTheClientMayNotRead(t *testing.T) {
 
 // The Lambda function does not know whether the bucket of a source is public.
 func TestAForwardingServerAsksUpstreamAboutASource(t *testing.T) {
-	for want, failure := range map[string]error{"upstream": nil, "": errors.New("no server answers")} {
+	const hung = 0
+	for status, want := range map[int]string{200: "upstream", 403: "", 404: "", 429: "", 503: "", hung: ""} {
 		s := serve(t, func(o *Options) {
 			o.Access = secretsPolicy{store.ErrElsewhere}
-			o.Elsewhere = func(w http.ResponseWriter, _ *http.Request) error {
-				if failure == nil {
-					w.Header().Set(hForkedFrom, "upstream")
+			o.Elsewhere = func(w http.ResponseWriter, r *http.Request) error {
+				if deadline, ok := r.Context().Deadline(); !ok || time.Until(deadline) > time.Second {
+					t.Error("a hung server would hold the request for more than a second")
 				}
-				return failure
+				if status == hung {
+					return errors.New("no server answers in time")
+				}
+				w.Header().Set(hForkedFrom, "upstream")
+				w.Header().Set(hForkOffset, "upstream")
+				w.Header().Set("Retry-After", "upstream")
+				w.WriteHeader(status)
+				return nil
 			}
 		})
 		for _, c := range []stream.Command{{Name: "v1/secret"}, {Name: "v1/fork", Fork: &stream.Fork{Source: "v1/secret"}}} {
@@ -197,7 +205,7 @@ func TestAForwardingServerAsksUpstreamAboutASource(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s.expect(s.do("HEAD", "fork", ""), http.StatusOK, hForkedFrom, want)
+		s.expect(s.do("HEAD", "fork", ""), http.StatusOK, hForkedFrom, want, hForkOffset, want, "Retry-After", want)
 	}
 }
 
