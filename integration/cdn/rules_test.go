@@ -47,6 +47,7 @@ func TestRules(t *testing.T) {
 				}
 				g.blocksSpellings()
 				g.admitsPublic()
+				g.hidesSources(server)
 				g.keepsBodiesInTheirBucket()
 				if list == "deny" {
 					g.admitsOthers()
@@ -200,6 +201,19 @@ func (g gate) blocksForks() {
 				if reply := g.raw("PUT", fork, "", fields...); reply.OK() {
 					g.t.Fatalf("PUT %s %v: %v", fork, fields, reply)
 				}
+			}
+		}
+	}
+}
+
+// hidesSources looks at a fork of a hidden stream that a client behind the proxy has made.
+func (g gate) hidesSources(server string) {
+	g.expect(http.StatusCreated, "PUT", server+wire.Root+"public/shared", "", forkOf(wire.Root+"internal/a"))
+	for base, shown := range map[string]bool{server: true, g.proxy: false} {
+		head := g.expect(http.StatusOK, "HEAD", base+wire.Root+"public/shared", "").Header
+		for _, name := range []string{"Stream-Forked-From", "Stream-Fork-Offset"} {
+			if (head.Get(name) != "") != shown {
+				g.t.Errorf("HEAD at %s has %s: %q", base, name, head.Get(name))
 			}
 		}
 	}
