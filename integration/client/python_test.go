@@ -123,7 +123,21 @@ func TestPythonSessionGuide(t *testing.T) {
 	cluster := deployment.Cluster(t)
 	killer := httptest.NewServer(cluster)
 	defer killer.Close()
-	python(t, "session_cases.py", dir, harness.Path(t, "bin", "python-relays"), cluster.URL(), killer.URL)
+	tokens, policy := filepath.Join(dir, "tokens"), filepath.Join(dir, "policy")
+	token := harness.Command(t, nil, "token", "new", "--file", tokens, "--subject", "owner")
+	const rules = `
+[[public]]
+streams = ["branch"]
+[[allow]]
+subject = "owner"
+may = ["read", "append", "create"]
+streams = ["**"]
+`
+	if err := os.WriteFile(policy, []byte(rules), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	guarded := harness.Start(t, harness.Config{Args: []string{"--auth=tokens", "--auth-tokens", tokens, "--policy", policy}})
+	python(t, "session_cases.py", dir, harness.Path(t, "bin", "python-relays"), cluster.URL(), killer.URL, guarded.URL(), strings.TrimSpace(token))
 }
 
 func TestPythonWorker(t *testing.T) {

@@ -1,6 +1,7 @@
 """Tests the files of docs/use/sessions.md.
 
-The arguments are their folder, that of FastAPI, a cluster, and a URL that kills a node.
+The arguments are their folder, that of FastAPI, a cluster, a URL that kills a node,
+a server on which everyone may read only the stream "branch", and its owner's token.
 The application reaches the cluster through a proxy, which can change the responses.
 """
 
@@ -23,7 +24,7 @@ from unittest import mock
 import httpx
 import ursula
 
-guide, packages, cluster, killer = sys.argv[1:]
+guide, packages, cluster, killer, guarded, token = sys.argv[1:]
 sys.path += [guide, packages]
 client = httpx.Client(timeout=None)
 bucket = ursula.Bucket(cluster, http=client)
@@ -152,17 +153,38 @@ class Cases(unittest.TestCase):
                 bucket.stream(f"sessions/{name}").append({})
             return body
 
-        with tampering(append):
-            self.assertEqual(audit(self.boat), ("verified", 9, ["verified"] * 2))
+        with tampering(append):  # the replay has one of them
+            self.assertEqual(audit(self.boat), ("verified", 10, ["verified"] * 2))
 
     def test_a_source_that_is_not_shown_is_reported(self) -> None:
-        def hide(_: str, headers: httpx.Headers, body: bytes) -> bytes:
-            for name in "Stream-Forked-From", "Stream-Fork-Offset":
-                headers.pop(name, None)  # as for a caller who may not read it
-            return body
+        owner = ursula.Bucket(guarded, token=token, http=client)
+        source = owner.stream("source")
+        source.create()
+        source.append(1, 2)
+        source.fork(owner.stream("branch")).append(3)
 
-        with tampering(hide):
-            self.assertEqual(audit(self.boat), ("incomplete", 4, ["source not shown"]))
+        async def as_a_stranger() -> Any:
+            async with ursula.AsyncBucket(guarded) as public:
+                return await app.audit(public, public.stream("branch"))
+
+        report = asyncio.run(as_a_stranger())
+        self.assertEqual((report["verdict"], report["verified"]), ("incomplete", 1))
+        self.assertEqual(list(report["streams"].values()), ["source not shown"])
+
+    def test_a_message_after_the_end_fails_the_audit(self) -> None:
+        for where in "record=", self.boat:  # in the replay, or in every read
+            change = mock.Mock(
+                side_effect=lambda path, _, body, where=where: (
+                    body + b"{}\n" if body and where in path else body
+                )
+            )
+            with self.subTest(where), tampering(change):
+                self.assertEqual(audit(self.boat)[0], "failed")
+
+    def test_negative_numbers_are_refused(self) -> None:
+        url = f"{sessions}/{self.trip}"
+        self.assertEqual(client.put(f"{url}/branches/b?at=-1").status_code, 422)
+        self.assertEqual(client.get(f"{url}?start=-1").status_code, 422)
 
     def test_a_deleted_source_is_reported(self) -> None:
         bucket.stream(f"sessions/{self.trip}").delete()
