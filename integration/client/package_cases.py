@@ -7,6 +7,8 @@ import asyncio
 import faulthandler
 import gc
 import json
+import multiprocessing
+import socket
 import sys
 import threading
 import time
@@ -16,6 +18,7 @@ import warnings
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -184,6 +187,41 @@ class Retries(Case):
         self.link.faults = [lose, *[answer(503)] * 200]
         self.assertEqual([batch.messages for batch in batches], [[2]])
 
+    def test_the_timeout_and_retry_for_limit_a_silence(self) -> None:
+        def silence(request: httpx.Request) -> httpx.Response:
+            self.clock.monotonic.return_value += request.extensions["timeout"]["read"]
+            raise httpx.ReadTimeout("")
+
+        for timeout, retry_for, attempts, seconds in [
+            (3, 0, 1, 3),
+            (3, 8, 3, 8),
+            (45, 5, 1, 5),
+            (None, 5, 1, 5),
+        ]:
+            http = httpx.Client(transport=self.link, timeout=timeout)
+            stream = Bucket(
+                server, http=http, retry_for=retry_for, on_retry=mock.Mock()
+            ).stream("s")
+            calls: list[Callable[[], object]] = [stream.head, stream.delete]
+            calls.append(partial(stream.append, 1))
+            for call in calls:
+                self.clock.monotonic.return_value = 0
+                self.link.faults = [silence] * 9
+                with self.assertRaises((UnavailableError, UnknownOutcomeError)):
+                    call()
+                self.assertEqual(9 - len(self.link.faults), attempts)
+                self.assertAlmostEqual(self.clock.monotonic(), seconds)
+
+    def test_a_long_poll_has_more_time(self) -> None:
+        batches = self.stream.read(live=True)
+        next(batches)
+        self.stream.close()
+        next(batches)
+        waits = [
+            request.extensions["timeout"]["read"] for request in self.link.requests
+        ]
+        self.assertEqual(waits, [5, 5, 35])
+
     def test_a_web_page_is_no_acknowledgement(self) -> None:
         self.link.faults = [answer(200), lose]
         self.stream.append(1)
@@ -270,11 +308,10 @@ class Streams(Case):
             list(pool.map(self.stream.append, range(64)))
         self.assertEqual(sorted(messages(self.stream)), list(range(64)))
 
-    def test_a_forked_process_has_its_own_producers(self) -> None:
-        self.stream.append(1)
-        with mock.patch("os.getpid", return_value=-1):
-            self.stream.append(2)
-        self.assertEqual(len({r.headers["Producer-Id"] for r in self.link.requests}), 2)
+    def test_deleting_a_missing_stream_is_refused(self) -> None:
+        for faults in [], [fail(httpx.ConnectError("refused"))]:
+            self.link.faults = faults
+            self.assertEqual(self.refused(self.bucket.stream("no").delete).status, 404)
 
     def test_attributes(self) -> None:
         stream = self.bucket.stream("attrs")
@@ -356,7 +393,91 @@ class Streams(Case):
         ]
         for call in calls:
             self.assertRaises(ValueError, call)
+        self.assertRaises(TypeError, AsyncBucket, server, http=client)
+        self.assertRaises(TypeError, Bucket, server, on_retry=mock.AsyncMock())
         self.assertEqual(self.link.requests, [])
+
+
+class Lifetimes(Case):
+    """Uses a bucket after a fork, in a second loop, and while it is closed."""
+
+    def in_child(self, work: Callable[[], object]) -> None:
+        child = multiprocessing.get_context("fork").Process(target=work, daemon=True)
+        child.start()
+        child.join()
+        self.assertEqual(child.exitcode, 0)
+
+    def test_a_child_has_its_own_connections_and_producers(self) -> None:
+        bucket = self.enterContext(Bucket(server, bucket=self.name))
+        stream = bucket.stream(self.stream.name)
+        stream.append(1)
+        connect = self.enterContext(
+            mock.patch("socket.create_connection", wraps=socket.create_connection)
+        )
+
+        def work() -> None:
+            stream.append(2)
+            connect.assert_called_once()
+            bucket.close()
+
+        self.in_child(work)
+        self.in_child(bucket.close)
+        stream.append(3)
+        connect.assert_not_called()
+        self.assertEqual(messages(stream), [1, 2, 3])
+
+    def test_a_child_refuses_the_client_and_the_writer_of_its_parent(self) -> None:
+        def work() -> None:
+            for call in self.stream.head, partial(writer.add, 2), writer.flush:
+                self.assertRaisesRegex(RuntimeError, "another process", call)
+            writer.__exit__(None)
+
+        with self.stream.writer() as writer:
+            writer.add(1)
+            self.in_child(work)
+        self.assertEqual(messages(self.stream), [1])
+
+    def test_a_second_loop_works_or_sends_nothing(self) -> None:
+        stream = AsyncBucket(server, bucket=self.name).stream(self.stream.name)
+        http = httpx.AsyncClient()
+        other = AsyncBucket(server, bucket=self.name, http=http).stream(stream.name)
+        with warnings.catch_warnings(action="ignore", category=ResourceWarning):
+            asyncio.run(stream.append(1))
+            asyncio.run(stream.append(2))
+            asyncio.run(other.append(3))
+            with self.assertRaisesRegex(RuntimeError, "another event loop"):
+                asyncio.run(other.append(4))
+            del stream, http, other
+            gc.collect()
+        self.assertEqual(messages(self.stream), [1, 2, 3])
+
+    def test_closing_ends_calls_without_a_retry(self) -> None:
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+
+        def receive() -> None:
+            self.enterContext(silent.accept()[0]).recv(1)
+
+        self.enterContext(mock.patch.dict("ursula._clients.OPTIONS", timeout=None))
+        bucket = Bucket(url, on_retry=self.causes.append)
+        with ThreadPoolExecutor() as pool:
+            read = pool.submit(messages, bucket.stream("s"), live=True)
+            receive()
+            append = pool.submit(bucket.stream("s").append, 1)
+            receive()
+            bucket.close()
+        self.assertRaisesRegex(UnavailableError, "closed", read.result)
+        self.assertRaises(UnknownOutcomeError, append.result)
+        self.assertRaisesRegex(RuntimeError, "closed", bucket.stream("s").head)
+
+        async def main() -> None:
+            async with AsyncBucket(url, on_retry=self.causes.append) as bucket:
+                read = asyncio.ensure_future(anext(bucket.stream("s").read(live=True)))
+                await asyncio.to_thread(receive)
+            await read
+
+        self.assertRaisesRegex(UnavailableError, "closed", asyncio.run, main())
+        self.assertEqual(self.causes, [])
 
 
 class Writers(Case):

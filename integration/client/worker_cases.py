@@ -251,6 +251,21 @@ class Cases(unittest.TestCase):
         self.assertEqual([a["retry_in_ms"] for a in failed], [100, 200, 100, 400])
         self.assertEqual(len(self.causes), 3)
 
+    def test_a_failed_read_goes_to_the_hook_and_not_to_the_log(self) -> None:
+        self.add("a", 1)
+        self.link.read_faults += ["lose"]
+        with mock.patch("ursula._worker.log") as log:
+            self.start()
+            self.expect(1).finish()
+        self.assertEqual([type(cause) for cause in self.causes], [httpx.ReadError])
+        self.assertEqual(log.mock_calls, [])
+
+    def test_a_worker_runs_only_once_at_a_time(self) -> None:
+        self.add("a", 1)
+        worker, _ = self.start()
+        self.expect(1).finish()
+        self.assertRaisesRegex(RuntimeError, "already runs", worker.run)
+
     def test_a_coroutine_runs_to_its_end(self) -> None:
         async def handle(message: Any, job: Job) -> None:
             await asyncio.sleep(0)

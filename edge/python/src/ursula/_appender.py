@@ -10,7 +10,14 @@ from dataclasses import dataclass, field, replace
 import httpx
 
 from ._connection import Connection, Retries, Stopwatch, has_offset
-from ._errors import FAILURES, UnknownOutcomeError, UrsulaError, describe, is_lasting
+from ._errors import (
+    FAILURES,
+    UnknownOutcomeError,
+    UrsulaError,
+    describe,
+    is_lasting,
+    may_be_applied,
+)
 
 # The server remembers a temporary producer for 120 s, and would store a later retry
 # again. No retry is planned after the first limit, and none is sent after the second.
@@ -25,16 +32,14 @@ class _Producer:
     id: str = field(default_factory=lambda: f"__ds-tmp-{secrets.token_urlsafe(12)}")
     epoch: int = 0
     seq: int = 0
-    # A forked process must not use the numbers of its parent.
-    process: int = field(default_factory=os.getpid)
 
 
 class Appender:
     """A producer serves one append at a time, so concurrent ones are independent."""
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._idle: deque[tuple[str, _Producer, Stopwatch]] = deque(maxlen=MAX_IDLE)
+        # A forked process must use neither the numbers nor the lock of its parent.
+        self._pools: dict[int, _Pool] = {}
 
     async def append(
         self,
@@ -44,7 +49,8 @@ class Appender:
         body: bytes,
     ) -> httpx.Response:
         retries = Retries(connection, min(connection.retry_for, RETRY_FOR))
-        producer, stored = self._take(path), False
+        pool = self._pools.setdefault(os.getpid(), _Pool())
+        producer, stored = pool.take(path), False
         uncertain = False  # an earlier attempt may have been stored
         try:
             while True:
@@ -59,7 +65,7 @@ class Appender:
                 if uncertain:
                     request.stream = _ExpiringBody(body, retries.watch)
                 try:
-                    response = await connection.once(request, _is_appended)
+                    response = await retries.attempt(request, _is_appended)
                     stored = True
                     return response
                 except FAILURES as error:
@@ -70,30 +76,42 @@ class Appender:
                             raise _unknown(error) from error
                         raise
                     else:
-                        uncertain = uncertain or _may_be_stored(error)
+                        uncertain = uncertain or may_be_applied(error)
                         if not await retries.pause(error):
                             ending = _unknown if uncertain else retries.exhausted
                             raise ending(error) from error
+        except RuntimeError as error:  # as when another thread closes the bucket
+            if uncertain:
+                raise _unknown(error) from error
+            raise
         finally:
             # After a failure or a cancellation the number may be taken, and other data
             # under it would be dropped. A new epoch also keeps a request that is still
             # on its way from being stored after the next append.
             if stored:
-                self._release(path, replace(producer, seq=producer.seq + 1))
+                pool.release(path, replace(producer, seq=producer.seq + 1))
             else:
-                self._release(path, _Producer(producer.id, producer.epoch + 1))
+                pool.release(path, _Producer(producer.id, producer.epoch + 1))
 
-    def _take(self, path: str) -> _Producer:
+
+class _Pool:
+    """The idle producers of one process."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._idle: deque[tuple[str, _Producer, Stopwatch]] = deque(maxlen=MAX_IDLE)
+
+    def take(self, path: str) -> _Producer:
         with self._lock:
             while self._idle and self._idle[0][2].seconds() > RETRY_FOR:
                 self._idle.popleft()
             for idle in reversed(self._idle):
-                if idle[0] == path and idle[1].process == os.getpid():
+                if idle[0] == path:
                     self._idle.remove(idle)
                     return idle[1]
         return _Producer()
 
-    def _release(self, path: str, producer: _Producer) -> None:
+    def release(self, path: str, producer: _Producer) -> None:
         with self._lock:
             self._idle.append((path, producer, Stopwatch()))
 
@@ -119,14 +137,6 @@ class _ExpiringBody(httpx.SyncByteStream, httpx.AsyncByteStream):
 def _is_appended(response: httpx.Response) -> bool:
     numbered = response.status_code == 204 or "Producer-Seq" in response.headers
     return numbered and has_offset(response)
-
-
-def _may_be_stored(error: Exception) -> bool:
-    """A proxy may send its own answer after it has forwarded the request."""
-    if isinstance(error, UrsulaError):
-        return error.status >= 500 or (not error.code and error.status != 429)
-    unsent = httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout
-    return not isinstance(error, unsent)
 
 
 def _forgot(error: Exception) -> bool:

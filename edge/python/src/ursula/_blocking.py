@@ -6,7 +6,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 import httpx
 
-from ._bucket import LIMITS, AsyncBucket
+from ._bucket import AsyncBucket
 from ._runtime import Blocking, finish
 from ._stream import AsyncStream
 from ._urls import BUILT_IN
@@ -109,9 +109,8 @@ class Bucket:
         on_retry: Callable[[Exception], object] | None = None,
         http: httpx.Client | None = None,
     ) -> None:
-        runtime = Blocking(http or httpx.Client(limits=LIMITS))
-        self._async = AsyncBucket.__new__(AsyncBucket)  # without a client for asyncio
-        self._async._open(runtime, not http, server, bucket, token, retry_for, on_retry)
+        self._async = AsyncBucket.__new__(AsyncBucket)  # with another runtime
+        self._async._open(Blocking(http), server, bucket, token, retry_for, on_retry)
 
     def __enter__(self) -> Self:
         return self

@@ -13,15 +13,12 @@ from ._runtime import Asyncio, Runtime
 from ._stream import AsyncStream
 from ._urls import BUILT_IN, listing_path, locate, root_path, server_url
 
-LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=20)
-"""Each live read holds a connection, so with a limit they would block all appends."""
-
 
 class AsyncBucket:
-    """A bucket of a server, for one event loop. Keep it: it has the connections.
+    """A bucket of a server. Keep it: it has the connections.
 
     Failures that can pass are retried for retry_for seconds, and given to on_retry.
-    http is a client with your own TLS, proxy or auth, which you close yourself.
+    http is a client with your own TLS, proxy, auth or timeout. You close it yourself.
     """
 
     def __init__(
@@ -34,13 +31,11 @@ class AsyncBucket:
         on_retry: Callable[[Exception], object] | None = None,
         http: httpx.AsyncClient | None = None,
     ) -> None:
-        runtime = Asyncio(http or httpx.AsyncClient(limits=LIMITS))
-        self._open(runtime, http is None, server, bucket, token, retry_for, on_retry)
+        self._open(Asyncio(http), server, bucket, token, retry_for, on_retry)
 
     def _open(
         self,
         runtime: Runtime,
-        owns_http: bool,
         server: str,
         bucket: str,
         token: str | None,
@@ -50,7 +45,7 @@ class AsyncBucket:
         url = server_url(server)
         self._connection = Connection(runtime, url, token, retry_for, on_retry)
         self._root, self._listing = root_path(bucket), listing_path(bucket)
-        self._appender, self._owns_http = Appender(), owns_http
+        self._appender = Appender()
 
     async def __aenter__(self) -> Self:
         return self
@@ -59,9 +54,8 @@ class AsyncBucket:
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Close the connections."""
-        if self._owns_http:
-            await self._connection.runtime.close()
+        """Close the connections, which ends the calls in progress."""
+        await self._connection.runtime.close()
 
     def stream(self, name: str) -> AsyncStream:
         """Return a stream, which need not exist. The name is not percent-encoded."""

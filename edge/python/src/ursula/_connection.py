@@ -1,12 +1,13 @@
 """Sends requests with a credential, and retries them."""
 
+import inspect
 import logging
 import math
 import random
 import re
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 import httpx
@@ -23,9 +24,6 @@ from ._errors import (
 from ._runtime import Runtime
 
 log = logging.getLogger("ursula")
-
-TIMEOUT = 45.0
-"""The seconds for which a server may be silent."""
 
 Proof = Callable[[httpx.Response], bool]
 """Reports whether a successful response is the server's answer to the request."""
@@ -48,6 +46,21 @@ def has_fields(*names: str) -> Proof:
     return proof
 
 
+def limit_waits(request: httpx.Request, seconds: float) -> None:
+    """Shorten the timeouts that a request has from its client."""
+    request.extensions["timeout"] = {
+        step: seconds if own is None else min(own, seconds)
+        for step, own in request.extensions["timeout"].items()
+    }
+
+
+def allow_poll(request: httpx.Request, seconds: float) -> None:
+    """Let the server be silent for so long, and then for up to 15 s of the timeout."""
+    timeouts = request.extensions["timeout"]
+    own = timeouts["read"] or 15
+    timeouts["read"] = max(own, seconds + min(own, 15))
+
+
 class Stopwatch:
     """Also counts a suspension of the machine, which the monotonic clock omits."""
 
@@ -62,7 +75,7 @@ class Stopwatch:
 class Connection:
     runtime: Runtime
     server: str
-    token: str | None
+    token: str | None = field(repr=False)
     retry_for: float
     on_retry: Callable[[Exception], object] | None
 
@@ -72,6 +85,8 @@ class Connection:
             raise ValueError("a token is printable ASCII without spaces or line ends")
         if not self.retry_for >= 0:
             raise ValueError("retry_for is a number of seconds from 0 on")
+        if inspect.iscoroutinefunction(self.on_retry):
+            raise TypeError("on_retry is a plain function, and is not awaited")
 
     def build(
         self,
@@ -80,7 +95,6 @@ class Connection:
         headers: Mapping[str, object] | None = None,
         query: Mapping[str, str | int] | None = None,
         body: bytes | None = None,
-        timeout: float = TIMEOUT,
     ) -> httpx.Request:
         """Return a request. Headers with the value None are left out."""
         given = {
@@ -93,7 +107,6 @@ class Connection:
             params=query,
             headers={name: str(v) for name, v in given.items() if v is not None},
             content=body,
-            timeout=timeout,
         )
 
     async def once(self, request: httpx.Request, proof: Proof) -> httpx.Response:
@@ -121,7 +134,7 @@ class Connection:
         retries = Retries(self, math.inf if endless else self.retry_for)
         while True:
             try:
-                return await self.once(request, proof)
+                return await retries.attempt(request, proof)
             except FAILURES as error:
                 if is_lasting(error):
                     raise
@@ -137,7 +150,15 @@ class Retries:
         self._warned, self._pause = False, 0.1
         self.watch = Stopwatch()
 
+    async def attempt(self, request: httpx.Request, proof: Proof) -> httpx.Response:
+        """Send once, and wait for a silent server only until the time is up."""
+        if 0 < self._limit < math.inf:
+            limit_waits(request, max(self._limit - self.watch.seconds(), 1))
+        return await self._connection.once(request, proof)
+
     def report(self, error: Exception) -> None:
+        if self._connection.runtime.closed:
+            return
         if hook := self._connection.on_retry:
             hook(error)
         elif not self._warned:
@@ -147,16 +168,19 @@ class Retries:
             )
 
     async def pause(self, error: Exception) -> bool:
-        """Wait for the next attempt, or return False if the time is up."""
+        """Wait for the next attempt, or return False if there will be none."""
+        runtime = self._connection.runtime
         seconds = max(self._pause * random.uniform(0.5, 1), _retry_after(error))
         self._pause = min(2 * self._pause, 5)
-        if self.watch.seconds() + seconds >= self._limit:
+        if runtime.closed or self.watch.seconds() + seconds >= self._limit:
             return False
         self.report(error)
-        await self._connection.runtime.sleep(seconds)
-        return True
+        await runtime.sleep(seconds)
+        return not runtime.closed
 
     def exhausted(self, error: Exception) -> UnavailableError:
+        if self._connection.runtime.closed:
+            return UnavailableError("the bucket was closed during the call")
         server, seconds = self._connection.server, self.watch.seconds()
         return UnavailableError(
             f"gave up on {server} after {seconds:.0f} s: {describe(error)}"

@@ -54,6 +54,14 @@ def is_lasting(error: Exception) -> bool:
     return error.status == 501 or (error.status < 500 and error.status != 408)
 
 
+def may_be_applied(error: Exception) -> bool:
+    """A proxy may send its own answer after it has forwarded the request."""
+    if isinstance(error, UrsulaError):
+        return error.status >= 500 or (not error.code and error.status != 429)
+    unsent = httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout
+    return not isinstance(error, unsent)
+
+
 def describe(error: Exception) -> str:
     """Name the class too, because the timeouts of httpx may have no text."""
     return f"{type(error).__name__}: {error}".removesuffix(": ")

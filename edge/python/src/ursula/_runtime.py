@@ -5,11 +5,17 @@ never suspend, so finish runs them without an event loop.
 """
 
 import asyncio
+import os
+import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine
+from contextlib import suppress
 from typing import Any, Protocol, TypeVar, cast
+from weakref import WeakSet
 
 import httpx
+
+from ._clients import Clients
 
 T = TypeVar("T")
 
@@ -41,6 +47,9 @@ class Runtime(Protocol):
     @property
     def http(self) -> httpx.Client | httpx.AsyncClient: ...
 
+    @property
+    def closed(self) -> bool: ...
+
     async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
         """Return the whole response, so that no connection outlives the call."""
 
@@ -56,9 +65,17 @@ class Runtime(Protocol):
 class Asyncio:
     interrupts = True
 
-    def __init__(self, http: httpx.AsyncClient) -> None:
-        self.http = http
+    def __init__(self, http: httpx.AsyncClient | None) -> None:
+        self._clients = Clients(http, httpx.AsyncClient)
         self._tasks: set[asyncio.Task[Any]] = set()  # the loop has weak references
+
+    @property
+    def http(self) -> httpx.AsyncClient:
+        return self._clients.get(asyncio.get_running_loop())
+
+    @property
+    def closed(self) -> bool:
+        return self._clients.closed
 
     async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
         """Send in a task of its own, which is cancelled only during a transfer.
@@ -91,7 +108,8 @@ class Asyncio:
         await asyncio.sleep(seconds)
 
     async def close(self) -> None:
-        await self.http.aclose()
+        if http := self._clients.close(asyncio.get_running_loop()):
+            await http.aclose()
 
     def event(self) -> Event:
         return _LoopEvent()
@@ -143,12 +161,26 @@ class Blocking:
 
     interrupts = False
 
-    def __init__(self, http: httpx.Client) -> None:
-        self.http = http
+    def __init__(self, http: httpx.Client | None) -> None:
+        self._clients, self._traces = Clients(http, httpx.Client), http is None
+        self._sockets: dict[int, _Sockets] = {}  # by process
+
+    @property
+    def http(self) -> httpx.Client:
+        return self._clients.get()
+
+    @property
+    def closed(self) -> bool:
+        return self._clients.closed
 
     async def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
         await self.sleep(0)
+        if self._traces:
+            request.extensions["trace"] = self._own_sockets().trace
         return self.http.send(request, **options)
+
+    def _own_sockets(self) -> "_Sockets":
+        return self._sockets.setdefault(os.getpid(), _Sockets())
 
     async def sleep(self, seconds: float) -> None:
         thread = threading.current_thread()
@@ -157,7 +189,9 @@ class Blocking:
             raise asyncio.CancelledError
 
     async def close(self) -> None:
-        self.http.close()
+        if http := self._clients.close():
+            self._own_sockets().shut_down()
+            http.close()
 
     def event(self) -> Event:
         return _ThreadEvent()
@@ -167,6 +201,29 @@ class Blocking:
 
     async def complete(self, result: object) -> object:
         return asyncio.run(result) if isinstance(result, Coroutine) else result
+
+
+class _Sockets:
+    """Wakes the threads that wait for responses, which closing a socket does not."""
+
+    def __init__(self) -> None:
+        self._lock, self._ended = threading.Lock(), False
+        self._open: WeakSet[socket.socket] = WeakSet()
+
+    def trace(self, event: str, info: dict[str, Any]) -> None:
+        if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
+            with self._lock:
+                self._open.add(info["return_value"].get_extra_info("socket"))
+            if self._ended:
+                self.shut_down()
+
+    def shut_down(self) -> None:
+        with self._lock:
+            self._ended = True
+            for each in self._open:
+                # The method of an SSLSocket would let another thread send plain text.
+                with suppress(OSError):
+                    socket.socket.shutdown(each, socket.SHUT_RDWR)
 
 
 class _ThreadEvent:

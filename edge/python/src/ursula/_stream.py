@@ -7,12 +7,14 @@ from typing import Any
 import httpx
 
 from ._appender import Appender
-from ._connection import Connection, has_fields, has_offset
-from ._errors import UrsulaError
+from ._connection import Connection, Retries, allow_poll, has_fields, has_offset
+from ._errors import FAILURES, UrsulaError, is_lasting, may_be_applied
 from ._json import JSON, array, encode
 from ._responses import LINES, Batch, Head
 from ._urls import stream_path
 from ._writer import AsyncWriter
+
+POLL_SECONDS = 30
 
 
 class AsyncStream:
@@ -67,13 +69,22 @@ class AsyncStream:
         await self._connection.request(request, _is_done)
 
     async def delete(self) -> None:
-        """Delete the stream, if it exists."""
+        """Delete the stream. If it is missing, or hidden from you, the status is 404."""
         request = self._connection.build("DELETE", self._path)
-        try:
-            await self._connection.request(request, _is_done)
-        except UrsulaError as error:  # as after a lost response
-            if error.code not in ("stream-not-found", "stream-gone"):
-                raise
+        retries = Retries(self._connection, self._connection.retry_for)
+        uncertain = False  # an earlier attempt may have deleted it
+        while True:
+            try:
+                await retries.attempt(request, _is_done)
+                return
+            except FAILURES as error:
+                if uncertain and _is_missing(error):
+                    return
+                if is_lasting(error):
+                    raise
+                uncertain = uncertain or may_be_applied(error)
+                if not await retries.pause(error):
+                    raise retries.exhausted(error) from error
 
     async def read(
         self,
@@ -100,7 +111,7 @@ class AsyncStream:
                 return
             query = {"offset": batch.offset}
             if live:
-                query |= {"live": "long-poll", "timeout_ms": 30_000}
+                query |= {"live": "long-poll", "timeout_ms": POLL_SECONDS * 1000}
                 if cursor := response.headers.get("Stream-Cursor"):
                     query["cursor"] = cursor
 
@@ -159,6 +170,8 @@ class AsyncStream:
         self, query: Mapping[str, str | int], endless: bool = False
     ) -> httpx.Response:
         request = self._connection.build("GET", self._path, {"Accept": LINES}, query)
+        if "live" in query:
+            allow_poll(request, POLL_SECONDS)
         return await self._connection.request(request, has_offset, endless)
 
     async def _put(
@@ -192,6 +205,11 @@ class AsyncStream:
 
 def _is_done(response: httpx.Response) -> bool:
     return response.status_code == 204
+
+
+def _is_missing(error: Exception) -> bool:
+    codes = "stream-not-found", "stream-gone"
+    return isinstance(error, UrsulaError) and error.code in codes
 
 
 def _checked(attrs: Mapping[str, object]) -> dict[str, object]:

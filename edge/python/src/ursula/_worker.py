@@ -13,8 +13,8 @@ from urllib.parse import quote
 import httpx
 
 from ._bucket import AsyncBucket
-from ._connection import Proof, Retries, has_fields, has_offset, log
-from ._errors import FAILURES, UrsulaError, is_lasting
+from ._connection import Proof, Retries, has_fields, has_offset, limit_waits, log
+from ._errors import FAILURES, UrsulaError, describe, is_lasting
 from ._json import JSON, encode
 from ._runtime import Task
 from ._urls import stream_path
@@ -66,6 +66,7 @@ class AsyncWorker:
         self._connection, self._root = self.bucket._connection, self.bucket._root
         self._runtime = self._connection.runtime
         self._url = stream_path(f"{self._root}/__ds/subscriptions", self.name)
+        self._running = threading.Lock()  # never waited for
         self._outage: Retries | None = None
         self._jobs: dict[str, Job] = {}
         self._claim: dict[str, Any] = {}
@@ -84,6 +85,15 @@ class AsyncWorker:
 
     async def run(self) -> None:
         """Work until stop is called, or the server refuses the subscription."""
+        if not self._running.acquire(blocking=False):
+            raise RuntimeError("the worker already runs, here or in a parent process")
+        try:
+            self._changed = self._runtime.event()  # for this loop
+            await self._work()
+        finally:
+            self._running.release()
+
+    async def _work(self) -> None:
         try:
             while self._deadline == math.inf or (
                 self._jobs and time.monotonic() < self._deadline
@@ -283,10 +293,15 @@ class AsyncWorker:
             )
             pause = min(100 * 2 ** (job.attempt - 1), 60_000)
         else:
-            log.error("%s: the job could not be run", job.stream, exc_info=error)
-            pause, self._misses = 100 * 2 ** min(self._misses, 6), self._misses + 1
             if isinstance(error, FAILURES):
                 job.unread = error
+                if is_lasting(error):
+                    log.error("%s: cannot be read: %s", job.stream, describe(error))
+                elif not (self._connection.on_retry or self._misses):
+                    log.warning("retrying %s after %s", job.stream, describe(error))
+            else:
+                log.error("%s: the job could not be run", job.stream, exc_info=error)
+            pause, self._misses = 100 * 2 ** min(self._misses, 6), self._misses + 1
         return {"retry_in_ms": pause, "error": ascii(error)[:256]}
 
     def _after_outage(self) -> bool:
@@ -315,8 +330,6 @@ class AsyncWorker:
         headers = {"Content-Type": JSON}
         if token:
             headers["Authorization"] = f"Bearer {token}"
-        limit = self._within_lease(self.lease / 4)
-        request = self._connection.build(
-            method, path, headers, None, encode(body), limit
-        )
+        request = self._connection.build(method, path, headers, body=encode(body))
+        limit_waits(request, self._within_lease(self.lease / 4))
         return await self._connection.once(request, proof or has_fields())

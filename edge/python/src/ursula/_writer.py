@@ -1,6 +1,7 @@
 """Gathers small messages, such as a model's tokens, into few appends."""
 
 import math
+import os
 import threading
 import time
 from collections.abc import Awaitable, Callable
@@ -38,16 +39,20 @@ class AsyncWriter:
         # Counts of messages. Those up to _urgent do not wait for the interval.
         self._added = self._stored = self._urgent = 0
         self._ended = False
+        self._process: int | None = None  # which has the task
         self._failure: BaseException | None = None
 
     async def __aenter__(self) -> Self:
         if self._task:
             raise RuntimeError("a writer is used only once")
+        self._process = os.getpid()
         self._task = self._runtime.spawn(self._run())
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
         assert self._task
+        if self._process != os.getpid():
+            return  # the parent stores the rest
         try:
             with self._lock:
                 self._ended = True
@@ -60,6 +65,7 @@ class AsyncWriter:
 
     async def add(self, message: object) -> None:
         """Queue a message. It raises the error of an earlier append."""
+        self._check_process()
         data = encode(message)
         while True:
             with self._lock:
@@ -79,6 +85,7 @@ class AsyncWriter:
 
     async def flush(self) -> None:
         """Return when the messages that were added so far are stored."""
+        self._check_process()
         with self._lock:
             count = self._urgent = self._added
             self._notify()
@@ -90,6 +97,10 @@ class AsyncWriter:
                     raise self._failure
                 changed = self._changed
             await changed.wait()
+
+    def _check_process(self) -> None:
+        if self._process not in (None, os.getpid()):
+            raise RuntimeError("the writer belongs to another process: open a new one")
 
     async def _run(self) -> None:
         due = -math.inf

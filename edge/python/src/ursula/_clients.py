@@ -1,0 +1,61 @@
+"""The httpx clients of a bucket. Connections serve one process and one event loop."""
+
+import asyncio
+import os
+from typing import Any, Generic, TypeVar
+
+import httpx
+
+C = TypeVar("C", httpx.Client, httpx.AsyncClient)
+Loop = asyncio.AbstractEventLoop | None
+
+OPTIONS: dict[str, Any] = {
+    # Each live read holds a connection, so with a limit they would block all appends.
+    "limits": httpx.Limits(max_connections=None, max_keepalive_connections=20),
+    "timeout": 45,
+}
+
+
+class Clients(Generic[C]):
+    """Has no lock, which a forked process could inherit while it is held.
+
+    A parent's clients are kept untouched, because closing them could end its requests.
+    """
+
+    def __init__(self, given: C | None, make: type[C]) -> None:
+        if given is not None and not isinstance(given, make):
+            raise TypeError(f"this bucket takes an httpx.{make.__name__}")
+        self._given: C | None = given
+        self._make: type[C] = make
+        self._made: dict[tuple[int, Loop], C] = {}
+        self._process, self._loop = os.getpid(), dict[int, Loop]()
+        self.closed = False
+
+    def get(self, loop: Loop = None) -> C:
+        """Return the client for this process and loop, or raise RuntimeError."""
+        if self.closed:
+            raise RuntimeError("the bucket is closed")
+        process = os.getpid()
+        if self._given:
+            if process != self._process:
+                raise RuntimeError(
+                    "the httpx client belongs to another process:"
+                    " create it and its bucket after the fork"
+                )
+            if self._loop.setdefault(process, loop) is not loop:
+                raise RuntimeError(
+                    "the httpx client belongs to another event loop:"
+                    " create a client and a bucket for each loop"
+                )
+            return self._given
+        if client := self._made.get((process, loop)):
+            return client
+        for owner, other in self._made.copy():
+            if owner == process and other and other.is_closed():
+                self._made.pop((owner, other), None)
+        return self._made.setdefault((process, loop), self._make(**OPTIONS))
+
+    def close(self, loop: Loop = None) -> C | None:
+        """Refuse further use, and return the client that the caller is to close."""
+        self.closed = True
+        return self._made.pop((os.getpid(), loop), None)
