@@ -142,3 +142,13 @@ test("an append that a browser or proxy repeats still counts as the first", asyn
   const { doc, provider } = openDocument(t, kinds.yjs, bucket.stream(fresh()), { intercept });
   assert.deepEqual([await provider.initialize((draft) => kinds.yjs.type(draft, "a")), read(doc)], [true, "a"]);
 });
+
+test("with the local copy of another stream, it rejects as loaded does", async (t) => {
+  const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+  const source = openDocument(t, kinds.yjs, stream, { storage });
+  await source.provider.initialize((draft) => kinds.yjs.type(draft, "a"));
+  await source.provider.destroy();
+  const { provider } = openDocument(t, kinds.yjs, await stream.fork(bucket.stream(fresh())), { storage });
+  await assert.rejects(provider.loaded, { code: "stream-replaced" });
+  await assert.rejects(provider.initialize(never), { code: "stream-replaced" });
+});

@@ -26,6 +26,7 @@ export class Initializer {
     let refused: string | undefined; // the last ETag that did not match
     for (let failures = 0; ; ) {
       signal.throwIfAborted();
+      if (!sent && faults.readRefusal) throw faults.readRefusal; // a local copy may be of another stream
       if (this.#streamIsUsed()) return sent && own !== undefined && ledger.mirror?.received.covers(own.ranges) === true;
       if (!sent && session.phase !== "loading" && this.#hasContent(ledger.local.version())) return false;
       if (session.phase !== "online") {
