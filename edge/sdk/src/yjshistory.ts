@@ -3,6 +3,7 @@ import type * as Y from "yjs";
 import { concat } from "./bytes.js";
 import { varUint } from "./frames.js";
 import { Ranges } from "./provider/ranges.js";
+import type { Yjs } from "./yjsranges.js";
 
 /** The client that is reserved for the mark: "ursu" in ASCII. */
 const client = 0x75727375;
@@ -16,6 +17,19 @@ export const markUpdate = (): Uint8Array => concat([1, 1, client, 0, 0, 1, 1, cl
 export const includesMark = (ranges: Ranges): boolean => ranges.authors.has(String(client));
 
 export const isMarked = ({ store }: Y.Doc): boolean => store.clients.has(client);
+
+/** Returns the operations whose content the document has collected, or has only been given in that form. */
+export function discardedOf(Y: Yjs, { store }: Y.Doc): Ranges {
+  const ranges = new Ranges();
+  for (const [author, structs] of store.clients) {
+    if (author === client) continue;
+    for (const struct of structs) {
+      if (struct instanceof Y.Item && !(struct.content instanceof Y.ContentDeleted)) continue;
+      ranges.add(String(author), struct.id.clock, struct.id.clock + struct.length);
+    }
+  }
+  return ranges;
+}
 
 /** Ends a document's garbage collection in the transaction that brings the mark, from whatever source. It returns a function that stops watching. */
 export function obeyMark(doc: Y.Doc): () => void {

@@ -5,7 +5,7 @@ import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
-import { isMarked, markRanges, markUpdate, obeyMark } from "./yjshistory.js";
+import { discardedOf, isMarked, markRanges, markUpdate, obeyMark } from "./yjshistory.js";
 import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
 import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
@@ -23,6 +23,11 @@ export interface YjsOptions<A extends Awareness = Awareness> extends ProviderOpt
 export interface YjsProvider<A extends Awareness = Awareness> extends Provider<Y.Doc> {
   /** The option `awareness`, where editor bindings such as Tiptap's carets look for it. */
   awareness: A | undefined;
+  /**
+   * Reports whether the stream keeps its history, and the document has discarded none of that. Otherwise `Y.createDocFromSnapshot`
+   * may give wrong content, so ask before you restore a version. It walks the whole document.
+   */
+  hasHistory(): boolean;
 }
 
 /** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
@@ -71,6 +76,7 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     marks: markRanges(),
     prelude: keepHistory ? { update: markUpdate(), ranges: markRanges() } : undefined,
     warning: () => (keepHistory === undefined && !doc.gc && !isMarked(doc) ? unmarked : undefined),
+    discarded: () => discardedOf(Y, doc),
     replica: () => replicaOf(Y, doc),
     observe(edited, changed) {
       onRelease = changed;
@@ -110,5 +116,5 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     },
   };
   const provider = new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, awareness && new YjsRoster(awareness, origin));
-  return Object.assign(provider, { awareness });
+  return Object.assign(provider, { awareness, hasHistory: () => Provider.hasHistory(provider) });
 }

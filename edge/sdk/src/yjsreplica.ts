@@ -1,7 +1,7 @@
 // The mirror's document for Yjs. Most clients only read, and of the mirror they need no more than the operations that it has.
 import type * as Y from "yjs";
 import type { Replica } from "./provider/crdt.js";
-import { includesMark } from "./yjshistory.js";
+import { discardedOf, includesMark } from "./yjshistory.js";
 import { exportReceived, rangesOf, type Update, versionOf, type Yjs } from "./yjsranges.js";
 
 /** The most memory that deferred updates take, besides the first. */
@@ -46,6 +46,7 @@ export function replicaOf(Y: Yjs, original: Y.Doc): Replica {
       return ranges;
     },
     history: () => (marked ? (collected ? "partial" : "whole") : undefined),
+    discarded: () => discardedOf(Y, current()),
     version: () => versionOf(Y, current()),
     export: (ranges) => [exportReceived(Y, current(), ranges)],
     mayBeEdited() {

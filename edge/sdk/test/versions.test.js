@@ -1,5 +1,6 @@
 // Saved versions of a document outlast its snapshots.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import * as Y from "yjs";
 import { base64, kinds, memoryStorage, openDocument, read } from "./documents.js";
@@ -183,4 +184,90 @@ test("after a restore has lost the mark, it is uploaded before unsent edits", as
   await storage.add({ producer: "__ds-tmp-1", seq: 0, update: yjs.encode(other) });
   await openDocument(t, yjs, stream, { ...editor(), doc: author.doc, storage }).provider.flush();
   assert.ok(isMarked((await stream.bootstrap()).messages[0]));
+});
+
+const offline = () => Promise.reject(new TypeError("fetch failed"));
+
+// Returns a function that counts the warnings about a stream.
+function warnings(t, stream) {
+  const { mock } = t.mock.method(console, "warn", () => undefined);
+  return (pattern) => mock.calls.filter(({ arguments: [text] }) => text.includes(stream.url) && pattern.test(text)).length;
+}
+
+for (const [own, keepHistory] of [[false], [true], [false, true]]) {
+  test(`an editor ${keepHistory ? "with" : "without"} the option that deletes ${own ? "its own" : "stored"} text offline knows whether it has the history`, async (t) => {
+    const [stream, storage] = [bucket.stream(fresh()), memoryStorage()];
+    const [warned, first] = [warnings(t, stream), await open(t, stream, { storage })];
+    yjs.type(first.doc, draft);
+    await first.provider.flush();
+    assert.equal(first.provider.hasHistory(), false);
+    await first.provider.destroy();
+    await openDocument(t, yjs, stream, editor()).provider.flush();
+    let online = false;
+    const { doc, provider } = openDocument(t, yjs, stream, { storage, keepHistory, intercept: () => (online ? undefined : offline()) });
+    await until(() => provider.status.localLoaded);
+    if (own) doc.getText("t").insert(0, "new");
+    const [version, text] = [Y.snapshot(doc), read(doc)];
+    doc.getText("t").delete(0, 3);
+    online = true;
+    await provider.loaded;
+    assert.equal(provider.hasHistory(), Boolean(keepHistory));
+    await provider.flush();
+    assert.equal(warned(/discarded/), keepHistory ? 0 : 1);
+    await provider.flush();
+    assert.deepEqual([provider.hasHistory(), warned(/discarded/)], keepHistory ? [true, 0] : [false, 1]);
+    await provider.destroy();
+    const again = await open(t, stream, { storage });
+    assert.deepEqual([again.provider.hasHistory(), read(Y.createDocFromSnapshot(again.doc, version))], [true, text]);
+  });
+}
+
+test("content that the stream has lost too is no reason for a warning", async (t) => {
+  const stream = bucket.stream(fresh());
+  const [warned, author] = [warnings(t, stream), await open(t, stream, publisher)];
+  await revise(author);
+  await compact(stream, author);
+  const { provider } = openDocument(t, yjs, stream, editor());
+  await provider.flush();
+  assert.deepEqual([provider.hasHistory(), warned(/discarded/)], [true, 0]);
+});
+
+for (const closed of [false, true]) {
+  test(`the mark is no edit of ${closed ? "a closed document" : "a reader"}`, async (t) => {
+    const [stream, storage] = [await create(fresh(), json), memoryStorage()];
+    if (closed) await stream.handle().close();
+    let [allowed, pending] = [closed, 0];
+    const intercept = (_, { method }) => method === "POST" && !allowed && new Response(null, { status: 403 });
+    const [warned, onStatus] = [warnings(t, stream), (status) => (pending += status.pending)];
+    for (const options of [{ ...editor(), storage }, { storage }, editor()]) {
+      const { provider, errors } = await open(t, stream, { ...options, intercept, onStatus });
+      await provider.flush();
+      assert.deepEqual([provider.status.synced, provider.hasHistory()], [true, false]);
+      await provider.destroy();
+      assert.deepEqual([errors, pending, (await storage.load()).pending], [[], 0, []]);
+    }
+    assert.equal(warned(/does not keep its history/), 2);
+    if (closed) return;
+    const { doc, provider } = await open(t, stream, { ...editor(), intercept });
+    await provider.flush();
+    yjs.type(doc, "a");
+    await assert.rejects(provider.flush(), { status: 403 });
+    allowed = true;
+    await provider.flush();
+    assert.deepEqual((await stream.bootstrap()).messages.map(isMarked), [true, false]);
+  });
+}
+
+test("the manual's backend keeps the content and its versions", async (t) => {
+  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/documents.md`, "utf8");
+  const publish = new Function("Y", `return ${/^async function publishSnapshot.*?^}/ms.exec(page)[0]}`)(Y);
+  const stream = bucket.stream(fresh());
+  const author = await open(t, stream, editor());
+  const version = await revise(author);
+  await publish(stream);
+  yjs.type(author.doc, "!");
+  await author.provider.flush();
+  await author.provider.destroy();
+  for (let n = 0; n < 2; n++) await publish(stream);
+  assert.deepEqual([(await stream.bootstrap()).messages, await shown(t, stream, version), read((await open(t, stream)).doc)], [[], draft, read(author.doc)]);
 });

@@ -45,6 +45,8 @@ export interface Local<Doc extends object = object> {
   readonly prelude?: Contents & { update: Uint8Array };
   /** Returns what the application should know about its document, once that is loaded. */
   warning?(): string | undefined;
+  /** Returns the operations whose deleted content the document has discarded. It never gets that back. */
+  discarded?(): Ranges;
   /** Returns an empty document of the same kind. */
   replica(): Replica;
 }
@@ -63,6 +65,8 @@ export interface Replica {
   mayBeEdited?(): boolean;
   /** If the document asks to keep deleted content, reports whether this replica has kept all that it was given. */
   history?(): "whole" | "partial" | undefined;
+  /** As in `Local`. */
+  discarded?(): Ranges;
   /** Returns the state as an update. */
   encode(): Uint8Array;
   /** Returns the updates that `encode` leaves out, because they wait for others. */

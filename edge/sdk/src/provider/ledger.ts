@@ -2,6 +2,7 @@ import { Timer } from "../clock.js";
 import { asError } from "../errors.js";
 import type { Local } from "./crdt.js";
 import type { Faults } from "./faults.js";
+import { History } from "./history.js";
 import { type Checkpoint, Mirror } from "./mirror.js";
 import type { Entry, Outbox } from "./outbox.js";
 import { Ranges } from "./ranges.js";
@@ -29,12 +30,14 @@ export class Ledger {
   unaudited = false;
   /** The stream has updates that the document refuses. */
   unapplied: Error | undefined;
+  readonly history: History;
   readonly #identities: Map<string, string>;
   readonly #unobserve: () => void;
   readonly #incomplete = new Error("updates of the stream wait for others that it lacks, until a client that has those connects");
   #waiting = new Ranges(); // operations of the mirror that the document has not applied
   #reporting: Timer | undefined;
   #timer: Timer | undefined;
+  #markRefused = false; // so an audit adds the mark only with edits
   #accounted = 0; // the document has at least so many operations that are accounted for
 
   constructor(
@@ -45,6 +48,7 @@ export class Ledger {
     /** Gets operations of the stream before the document does. */
     private readonly onReceive: (ranges: Ranges) => void,
   ) {
+    this.history = new History(local, url);
     this.#identities = identities.get(local.doc) ?? new Map<string, string>();
     identities.set(local.doc, this.#identities);
     this.#unobserve = local.observe((update) => { this.#edited(update); }, this.#auditAndReport);
@@ -89,7 +93,12 @@ export class Ledger {
     if (this.detached) return new Ranges();
     const version = this.local.version();
     this.#checkApplied();
+    this.history.check(this.mirror);
     let missing = this.#unaccounted(version);
+    if (this.#markRefused) {
+      if (this.outbox.unsent.size > 0) this.addPrelude(); // they may be another tab's
+      if (this.local.marks?.covers(missing)) missing = new Ranges();
+    }
     if (!missing.empty) {
       this.mirror?.refresh();
       missing = this.#unaccounted(missing);
@@ -114,6 +123,18 @@ export class Ledger {
     if (prelude && !this.#unaccounted(prelude.ranges).empty) this.outbox.addFirst(prelude.update, prelude, this.identity);
   }
 
+  /** Gives up a refused mark, unless there are edits that it must precede, and reports whether it has. The next edit brings it back. */
+  dropMark(refusal: Error): boolean {
+    const { outbox } = this;
+    if (outbox.size === 0 || outbox.some((entry) => !outbox.isMark(entry))) return false;
+    outbox.remove(outbox.entries);
+    outbox.resetRanges();
+    if (this.local.prelude && !this.#markRefused) this.history.warn(`the document does not keep its history, because keepHistory could not mark it: ${refusal.message}`);
+    this.#markRefused = true;
+    this.faults.changed.notify();
+    return true;
+  }
+
   isUpdate(bytes: Uint8Array): boolean {
     try {
       this.local.inspect(bytes);
@@ -134,6 +155,7 @@ export class Ledger {
     this.#waiting.addAll(arrivals);
     this.#checkApplied();
     this.confirm();
+    if (this.history.undecided) this.history.check(mirror);
     // An update can also release imported ones that have waited for it, without an event.
     this.#timer ??= new Timer(auditAfterMs, this.#auditAndReport, false);
   }

@@ -51,7 +51,7 @@ export class Outbox {
   readonly queued: ReadonlySet<Entry> = this.#subsets.queued;
   /** The others, in the order of their acknowledgements. */
   readonly acknowledged: ReadonlySet<Entry> = this.#subsets.acknowledged;
-  /** The queued entries that do not come from the stream. */
+  /** The queued entries that are edits: they do not come from the stream, and are more than a mark. */
   readonly unsent: ReadonlySet<Entry> = this.#subsets.unsent;
   /** The unsent entries that are not stored. */
   readonly unsaved: ReadonlySet<Entry> = this.#subsets.unsaved;
@@ -66,6 +66,7 @@ export class Outbox {
   constructor(
     private readonly onAdd: (entry: Entry) => void,
     private readonly onRemove: (entries: readonly Entry[]) => void,
+    private readonly marks?: Ranges,
   ) {}
 
   get size(): number {
@@ -85,6 +86,11 @@ export class Outbox {
   /** Call it when the mirror is replaced. */
   resetRanges(): void {
     this.#ranges = this.entries.reduce((all, entry) => all.addAll(entry.ranges), new Ranges());
+  }
+
+  /** Reports whether an entry only says how the document is kept. */
+  isMark({ ranges }: Entry): boolean {
+    return !ranges.empty && this.marks?.covers(ranges) === true;
   }
 
   some(test: (entry: Entry) => boolean): boolean {
@@ -175,10 +181,11 @@ export class Outbox {
     const { queued, acknowledged, unsent, unsaved, stuck } = this.#subsets;
     const present = this.#all.has(entry);
     const waits = present && entry.acknowledged === undefined;
+    const edit = waits && !entry.received && !this.isMark(entry);
     include(queued, entry, waits);
     include(acknowledged, entry, present && !waits);
-    include(unsent, entry, waits && !entry.received);
-    include(unsaved, entry, waits && !entry.received && entry.stored !== "yes");
+    include(unsent, entry, edit);
+    include(unsaved, entry, edit && entry.stored !== "yes");
     include(stuck, entry, present && Boolean(entry.refusal ?? (entry.flaw && entry.minimal)));
   }
 }

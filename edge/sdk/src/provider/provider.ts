@@ -48,7 +48,7 @@ export class Provider<Doc extends object = object> {
       if (this.#session.phase !== "stopped") (options.onError ?? console.error)(error);
     };
     const faults = (this.#faults = new Faults(report, stream.client.connection.credential, stream.client.connection.outage(stream.url)));
-    const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries));
+    const outbox = new Outbox((entry) => void this.#copy?.add(entry), (entries) => this.#copy?.remove(entries), local.marks);
     const ledger = (this.#ledger = new Ledger(local, outbox, stream.url, faults, (ranges) => this.#copy?.dependencies.received(ranges)));
     this.#copy = options.storage && new LocalCopy(options.storage, ledger, faults, stream.url, () => { this.#session.reconnect(); });
     this.#presence = roster && new Presence(roster, stream, faults, () => outbox.unsent.size > 0);
@@ -57,6 +57,11 @@ export class Provider<Doc extends object = object> {
     this.#listen();
     this.#session.run().catch(faults.report);
     void this.#publishStatus();
+  }
+
+  /** @internal */
+  static hasHistory(provider: Provider): boolean {
+    return provider.#ledger.history.whole(provider.#ledger.mirror);
   }
 
   /** Resolves when the document has what the stream had. It rejects if the server refuses the stream; read it again after that has changed. */

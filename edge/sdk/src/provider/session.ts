@@ -1,6 +1,6 @@
 import { now, Timer } from "../clock.js";
 import { pauseAfter } from "../connection.js";
-import { hasCode, hasStatus, isErrorPage, UnknownOutcomeError, withoutSecrets } from "../errors.js";
+import { hasCode, hasStatus, isErrorPage, UnknownOutcomeError } from "../errors.js";
 import type { Channel } from "../follower.js";
 import type { Batch } from "../live.js";
 import { type Head, isStart, type Stream } from "../stream.js";
@@ -290,7 +290,8 @@ export class Session {
     const { outbox } = this.ledger;
     const incomplete = (): boolean => this.ledger.waiting !== undefined;
     this.#snapshots.start({ ...to, mirror, signal, incomplete, unread: () => outbox.acknowledged.size > 0, unsent: () => outbox.unsent.size > outbox.stuck.size });
-    if (warning) console.warn(`ursula: ${withoutSecrets(this.#stream.url)}: ${warning}`); // applications may take `onError` for a failure
+    if (warning) this.ledger.history.warn(warning);
+    this.ledger.history.check(mirror);
     await this.#uploader.run(to, signal).catch((error: unknown) => {
       throw isRefusal(error) ? new Reconnect() : error;
     });

@@ -150,7 +150,9 @@ export class Uploader {
       return;
     }
     // Let the session find out what has become of the stream.
-    if (hasCode(error, "identity-mismatch", "stream-not-found", "stream-gone") && this.#failures++ === 0) throw error;
+    const gone = hasCode(error, "identity-mismatch", "stream-not-found", "stream-gone");
+    if (gone && this.#failures++ === 0) throw error;
+    if (!gone && this.faults.isPermanent(error) && this.ledger.dropMark(error)) return;
     const permanent = this.faults.failed("write", error);
     if (!isAnswer(error) && this.#failures++ > 0) {
       if (size > safeBytes && first && !indivisible) this.#halve(size, first);
