@@ -55,6 +55,7 @@ export class Backend {
   runs = [];
   steps = 0;
   #latest;
+  #posted;
   #pending = new Set();
 
   constructor(stack, script, gate = () => {}) {
@@ -79,8 +80,8 @@ export class Backend {
 
   async #answer(request) {
     if (request.method === "GET") return this.stack.resumeAnswer(request, "ann", this.id, this.#latest);
-    [this.saved, this.#latest] = [(await request.clone().json()).messages, request.headers.get("Answer-Id")];
-    return this.stack.startAnswer(request, "ann", this.model, this.tools);
+    [this.saved, this.#posted] = [(await request.clone().json()).messages, request.headers.get("Answer-Id")];
+    return this.stack.startAnswer(request, "ann", this.model, this.tools, (_, id) => (this.#latest = id));
   }
 
   handle(request) {
@@ -101,7 +102,7 @@ export class Backend {
     return runs.filter((name) => answered.some(({ input }) => input.name === name));
   }
 
-  stop = () => bucket.stream(`chats/ann/${this.id}/answers/${this.#latest}`).handle().close();
+  stop = () => bucket.stream(`chats/ann/${this.id}/answers/${this.#posted}`).handle().close();
 
   /** Returns all that a reload must not change, without the random IDs. */
   outcome({ messages, error }, pageRuns) {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { chatTransport } from "@ursula/sdk/ai";
-import { until } from "./setup.js";
+import { create, json, until } from "./setup.js";
 import { behaviour, converse } from "./tools-user.js";
 import { Backend, scriptOf, stackOf } from "./tools.js";
 
@@ -110,6 +110,91 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
       assert.deepEqual(backend.outcome(await second.converse(false), second.runs), backend.outcome(first.chat, []));
       assert.deepEqual([calls, first.runs.length + backend.runs.length], [3, 1]);
     }
+  });
+
+  /** Returns a backend, and tabs that have read its first answer. */
+  async function asked(script, count, options) {
+    const backend = new Backend(stack, script);
+    const tabs = Array.from({ length: count }, () => open(backend, { options }));
+    await tabs[0].chat.sendMessage(backend.questions[0], named);
+    for (const { chat } of tabs.slice(1)) await (chat.setMessages(backend.questions.slice(0, 1)), chat.resumeStream(named));
+    return [backend, ...tabs];
+  }
+
+  async function reloaded(backend, request) {
+    const page = open(backend);
+    page.chat.setMessages(backend.questions.slice(0, 1));
+    await page.chat.resumeStream(request);
+    return backend.outcome(page.chat, page.runs);
+  }
+
+  test(`AI SDK ${version}: after a stop during an approved tool, no retry, tab or question runs it again`, async () => {
+    for (const next of ["retry", "tab", "question"]) {
+      const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
+      backend.tools.guarded.execute = async () => (backend.runs.push("0") === 1 ? (await backend.stop(), new Promise(() => {})) : 1);
+      await approve(first);
+      await until(() => first.chat.error);
+      const page = next === "tab" ? second : first;
+      await (next === "tab" ? approve(page) : page.chat.sendMessage(next === "question" ? backend.questions[1] : undefined));
+      await ended(page);
+      assert.deepEqual([page.chat.error, backend.runs], [undefined, ["0"]]);
+      assert.match(backend.prompts.at(-1), /outcome is unknown/);
+      if (next !== "question") assert.deepEqual(backend.outcome(page.chat, []), await reloaded(backend, named));
+    }
+  });
+
+  test(`AI SDK ${version}: a tab that loses gets the stored result, or an error for the opposite approval`, async () => {
+    for (const tool of ["client", "guarded"]) for (const together of [false, true]) {
+      const [backend, ...tabs] = await asked(oneStep(tool), 2, { onToolCall() {} });
+      const answer = async ({ chat }, n) => {
+        const { toolCallId, approval } = chat.lastMessage.parts.at(-1);
+        await (approval ? chat.addToolApprovalResponse({ id: approval.id, approved: n === 0 }) : chat.addToolOutput({ tool, toolCallId, output: n }));
+        await ended({ chat });
+      };
+      if (together) await Promise.all(tabs.map(answer));
+      else for (const [n, tab] of tabs.entries()) await answer(tab, n);
+      const failed = tabs.filter(({ chat }) => chat.error);
+      assert.deepEqual(failed.map(({ chat }) => chat.error.code), tool === "client" ? [] : ["approval-conflict"]);
+      for (const { chat } of failed) await chat.resumeStream();
+      for (const { chat } of tabs) assert.deepEqual(backend.outcome(chat, []), await reloaded(backend));
+    }
+  });
+
+  test(`AI SDK ${version}: an earlier message runs no tool and sends no follow-up`, async () => {
+    const [backend, first] = await asked(oneStep("client"), 1, { onToolCall() {} });
+    const page = open(backend, { options: { sendAutomaticallyWhen: () => true } });
+    page.chat.setMessages(backend.questions);
+    await page.chat.resumeStream({ ...named, metadata: { earlier: true } });
+    assert.deepEqual([backend.outcome(page.chat, page.runs), backend.prompts.length], [backend.outcome(first.chat, []), 1]);
+  });
+
+  test(`AI SDK ${version}: a follow-up without a first chunk hides nothing`, async () => {
+    const [backend] = await asked(oneStep("guarded"), 1);
+    const want = await reloaded(backend);
+    const page = open(backend);
+    await page.chat.resumeStream();
+    const handle = backend.handle.bind(backend);
+    let stream;
+    backend.handle = async (request) => {
+      if (request.method === "GET") return handle(request);
+      stream = await create(`chats/ann/${backend.id}/answers/${request.headers.get("Answer-Id")}`, json);
+      if (version === 7) await stream.handle().close(); // an open one takes seconds, so one version waits for it
+      return version === 7 ? handle(request) : new Response("died", { status: 502 });
+    };
+    await approve(page);
+    await until(() => page.chat.error);
+    assert.deepEqual(await reloaded(backend), want);
+  });
+
+  test(`AI SDK ${version}: a regenerate or an edit with a used ID fails`, async () => {
+    const [backend, { chat }] = await asked({ turns: [[]] }, 1);
+    for (const replace of [(request) => chat.regenerate(request), (request) => chat.sendMessage({ text: "new", messageId: "q0" }, request)]) {
+      await replace(named);
+      assert.match(chat.error.message, /old answer/);
+      await replace();
+      assert.ifError(chat.error);
+    }
+    assert.equal(backend.prompts.length, 3);
   });
 
   test(`AI SDK ${version}: a page that stops reading, and then sends a result, is reloaded as it was`, async () => {

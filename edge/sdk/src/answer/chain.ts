@@ -1,14 +1,15 @@
 import type { Answer } from "./answer.js";
+import { corrections } from "./decisions.js";
 import { attemptOf, Calls, followUpId, maxAttempts } from "./followup.js";
 import { chunksOf, chunksOfTool, type Fields, isCall, isResult, lastStep, type Message, resultOf, silent, unannounced } from "./message.js";
 
 /**
  * What the page has of the message. After `resume` it starts from nothing. With `send` and `join` it has all that precedes the answer,
- * which it has started itself, or which another page has.
+ * which it has started itself, or which another page has. `history` is a resume that passes no call to `onToolCall`.
  */
-export type Entry = "resume" | "send" | "join";
+export type Entry = "resume" | "history" | "send" | "join";
 
-/** Returns a follow-up if the backend has it. Unless the answer is `needed`, any failure counts as a no. */
+/** Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure counts as a no. */
 export type Find = (id: string, needed: boolean) => Promise<Answer | undefined>;
 
 /** Returns each call among the chunks, with its result if they have that. Models may use an ID again in a later step. */
@@ -24,8 +25,8 @@ function callsIn(chunks: readonly Fields[]): Map<Fields, Fields | undefined> {
 
 const openCallsIn = (chunks: readonly Fields[]): Fields[] => [...callsIn(chunks)].flatMap(([call, result]) => (result ? [] : [call]));
 
-/** Keeps the calls that have their result among the chunks from `onToolCall`. Only an output clears the raw input that `silent` leaves in a part. */
-function muted(chunks: readonly Fields[]): Fields[] {
+/** Keeps `all` calls, or those that have their result among the chunks, from `onToolCall`. Only an output clears the raw input that `silent` leaves in a part. */
+function muted(chunks: readonly Fields[], all: boolean): Fields[] {
   const [calls, inputs] = [callsIn(chunks), new Map<unknown, number[]>()];
   const result = chunks.map((chunk) => [chunk]);
   for (const [index, chunk] of chunks.entries()) {
@@ -35,7 +36,7 @@ function muted(chunks: readonly Fields[]): Fields[] {
     places.push(index);
     inputs.set(chunk.toolCallId, places);
     if (outcome === "tool-output-available") result[index] = silent(chunk);
-    else if (outcome) for (const place of places) result[place] = place === places[0] ? [unannounced(Object.assign({}, chunks[place], chunk))] : [];
+    else if (outcome !== undefined || (all && isCall(chunk))) for (const place of places) result[place] = place === places[0] ? [unannounced(Object.assign({}, chunks[place], chunk))] : [];
   }
   return result.flat();
 }
@@ -55,7 +56,8 @@ export class Chain {
   #known: Set<unknown> | undefined;
   #started = false;
 
-  constructor(private answer: Answer, private readonly entry: Entry, private readonly find: Find, private readonly chatId: string, message?: Message) {
+  /** `message` is what the page has, and `sent` what it has posted in its place. */
+  constructor(private answer: Answer, private readonly entry: Entry, private readonly find: Find, private readonly chatId: string, private readonly message?: Message, private readonly sent = message) {
     this.#calls = new Calls(chatId, message);
     this.#keyBefore = this.#calls.key;
   }
@@ -70,6 +72,10 @@ export class Chain {
         if (typeof this.answer.end === "object") throw this.answer.end.error;
         return undefined;
       }
+      if (this.entry === "history" && isCall(chunk)) {
+        this.#ready.splice(this.#taken, 1, ...(this.#begun.has(chunk.toolCallId) ? silent(chunk) : [unannounced(chunk)]));
+        continue;
+      }
       this.#taken++;
       if (chunk.type === "tool-input-start") this.#begun.add(chunk.toolCallId);
       else if (chunk.type !== "tool-input-delta") this.#begun.delete(chunk.toolCallId);
@@ -79,6 +85,19 @@ export class Chain {
   }
 
   async #more(): Promise<Fields[]> {
+    if (this.#started || !this.message || !this.sent) return this.#read();
+    // Another page's follow-up may have won, also after this one has posted its own.
+    await this.answer.until(() => this.answer.id !== undefined);
+    const stored = this.answer.continues ?? this.sent;
+    const corrected = new Calls(this.chatId, stored).key === this.#calls.key ? corrections(this.message, stored) : [];
+    return corrected.concat(await this.#read());
+  }
+
+  get #resumes(): boolean {
+    return this.entry === "resume" || this.entry === "history";
+  }
+
+  async #read(): Promise<Fields[]> {
     const stored = !this.#started && this.entry !== "send";
     this.#started = true;
     if (stored) {
@@ -97,7 +116,7 @@ export class Chain {
   async #begin(): Promise<Fields[]> {
     const { answer } = this;
     await answer.until(() => answer.id !== undefined);
-    if (this.entry !== "resume" || answer.continues === null) return [];
+    if (!this.#resumes || answer.continues === null) return [];
     if (answer.continues) return chunksOf(this.#enter(answer.continues));
     // A follow-up that was stored without its message may begin with results, whose calls are lost. Without its `start`, the AI SDK
     // keeps the text that the page has loaded.
@@ -123,14 +142,14 @@ export class Chain {
 
   /** Returns `chunks`, and after them all that is stored of the current answer and its follow-ups. With `replay`, none of that is live. */
   async #follow(chunks: Fields[], replay: boolean): Promise<Fields[]> {
-    const whole = replay && this.entry === "resume";
+    const whole = replay && this.#resumes;
     for (; ; replay = true) {
       const { answer } = this;
       await answer.catchUp();
       const own = this.#take();
       const open = openCallsIn(own);
       if (typeof answer.end === "object") return chunks.concat(open[0] ? own.slice(0, own.indexOf(open[0])) : own);
-      chunks = chunks.concat(replay && answer.continues !== undefined ? muted(own) : own);
+      chunks = chunks.concat(replay && answer.continues !== undefined ? muted(own, this.entry === "history") : own);
       const next = (replay || (answer.end && open.length > 0)) && (await this.#followUp());
       if (!next) return chunks;
       answer.close();
@@ -147,7 +166,6 @@ export class Chain {
     if (own === undefined && key === this.#keyBefore) return undefined; // the application has named this follow-up
     for (let attempt = (own ?? -1) + 1; attempt < maxAttempts; attempt++) {
       const next = await this.find(followUpId(key, attempt), continues !== undefined);
-      await next?.until(() => next.id !== undefined);
       if (!next || next.id !== undefined) return next;
       if (typeof next.end === "object") throw next.end.error;
     }

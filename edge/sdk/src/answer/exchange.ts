@@ -2,14 +2,19 @@ import { hasStatus } from "../errors.js";
 import { Scope } from "../wait.js";
 import { Answer } from "./answer.js";
 import { Chain, type Entry } from "./chain.js";
+import { checkApprovals, withoutUsedApprovals } from "./decisions.js";
 import { attemptOf, Calls, followUpId, maxAttempts, repeats } from "./followup.js";
-import type { Chunk } from "./format.js";
+import { type Chunk, heartbeatMs } from "./format.js";
 import { merge } from "./merge.js";
 import { asContinued, type Message } from "./message.js";
 import { Pacer } from "./pacer.js";
 import { type Lookup, Reader, type Reconnect, type ResumeOptions } from "./reader.js";
 import { isLasting, refusalIn } from "./refusal.js";
-import { answerOf, type ChatRequest, withAnswer } from "./request.js";
+import { answerOf, type ChatRequest, isEarlier, withAnswer } from "./request.js";
+import { timedOut, within } from "./within.js";
+
+/** How long a message waits for the first chunk of a follow-up. Its backend may have died after it created the stream. */
+const writerMs = 2 * heartbeatMs;
 
 /** Pages without HTTPS have no `crypto.randomUUID`. */
 const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
@@ -18,6 +23,20 @@ const randomId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(
 function continuedBy({ messages = [], messageId, trigger }: ChatRequest & { messageId?: string; trigger?: string }): Message | undefined {
   if (trigger === "regenerate-message") return undefined;
   return asContinued(messages.find((message) => messageId !== undefined && (message as Message).id === messageId) ?? messages.at(-1));
+}
+
+/** Reports whether a request regenerates an answer or edits a question. */
+function replaces({ messages = [], messageId, trigger }: ChatRequest & { messageId?: string; trigger?: string }): boolean {
+  const last = messages.at(-1) as Message | undefined;
+  return trigger === "regenerate-message" || (messageId !== undefined && last?.role === "user" && last.id === messageId);
+}
+
+/** Throws if the backend has taken the request for a repeat of the one that started `old`. */
+async function checkIsNew(answer: Answer, old: Answer): Promise<void> {
+  await answer.catchUp();
+  if (old.chunks.length > 0 && JSON.stringify(old.chunks) === JSON.stringify(answer.chunks.slice(0, old.chunks.length))) {
+    throw new Error("The backend returned the old answer. To regenerate or edit, pass a new Answer-Id or none.");
+  }
 }
 
 /** The IDs that a transport knows to be in use. Only a backend that does not resume ended answers depends on them. */
@@ -39,43 +58,59 @@ export class Exchange<R extends ChatRequest> {
   resume(): Promise<ReadableStream<Chunk> | null> {
     return this.#deliver(async () => {
       const reader = this.#reader(answerOf(this.request));
-      return (await reader.open()) ? this.#chain(new Answer(reader), "resume") : undefined;
+      return (await reader.open()) ? this.#chain(new Answer(reader), isEarlier(this.request) ? "history" : "resume") : undefined;
     });
   }
 
   /** Starts an answer, unless that would repeat a follow-up. */
   send(post: (request: R) => Promise<ReadableStream<Chunk>>, recent: Recent): Promise<ReadableStream<Chunk> | null> {
+    // `sendAutomaticallyWhen` repeats the metadata of the resume. After an abort, the AI SDK is ready and does not ask again.
+    if (isEarlier(this.request) && continuedBy(this.request)) return this.#deliver(() => Promise.reject(new DOMException("An earlier message gets no follow-up.", "AbortError")));
     const used = answerOf(this.request) === recent.named;
     recent.named = answerOf(this.request);
     return this.#deliver(async () => {
       const message = continuedBy(this.request);
       const named = used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
-      const chosen = (message && (await this.#choose(message, named, recent.started))) ?? named ?? randomId();
+      const [chosen, sent] = (message && (await this.#choose(message, named, recent.started))) ?? [named ?? randomId(), message];
       if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
+      const old = named !== null && replaces(this.request) ? await this.#find(named, "once", isLasting) : undefined;
+      old?.close();
+      const request = sent === message ? this.request : { ...this.request, messages: this.request.messages?.map((each) => (each === message ? sent : each)) };
       const reader = this.#reader(chosen);
-      await reader.open((abortSignal) => post({ ...withAnswer(this.request, chosen), abortSignal }));
+      await reader.open((abortSignal) => post({ ...withAnswer(request, chosen), abortSignal }));
       recent.started = chosen;
-      return this.#chain(new Answer(reader), "send", message);
+      const answer = new Answer(reader);
+      if (old) await checkIsNew(answer, old);
+      return this.#chain(answer, "send", message, sent);
     });
   }
 
-  /** Returns the ID for a follow-up, or the answer that it would repeat. A message without tool calls has neither. */
-  async #choose(message: Message, named: string | null, started?: string): Promise<string | Answer | undefined> {
+  /** Returns the ID for a follow-up, or the answer that it would repeat, and the message to post. A message without tool calls has neither. */
+  async #choose(message: Message, named: string | null, started?: string): Promise<[string | Answer, Message] | undefined> {
     const keyOf = (of: Message): string | undefined => new Calls(this.request.chatId, of).key;
     const key = keyOf(message);
     if (key === undefined) return undefined;
+    let sent = message;
     // The AI SDK repeats the headers of the previous request, so the application's ID counts only if it is new.
     for (let attempt = named === null ? 0 : -1; attempt < maxAttempts; attempt++) {
       const id = attempt < 0 && named !== null ? named : followUpId(key, attempt);
       const taken = attempt >= 0 && attempt <= (attemptOf(started, key) ?? -1);
       const found = await this.#find(id, attempt < 0 || taken ? "retried" : "once", isLasting);
-      if (!found && taken) continue;
+      if (!found && taken) {
+        sent = withoutUsedApprovals(sent, sent);
+        continue;
+      }
       if (found && found.id === undefined && !found.end) found.close(); // it has no writer yet
-      if (!found || (found.id === undefined && !found.end)) return id;
-      if ((attempt >= 0 || (found.continues && keyOf(found.continues) === key)) && repeats(message, found)) return found;
+      if (!found || (found.id === undefined && !found.end)) return [id, sent];
+      if (attempt >= 0 || (found.continues && keyOf(found.continues) === key)) {
+        if (found.continues) checkApprovals(message, found.continues);
+        if (repeats(message, found)) return [found, sent];
+        // An answer without a first chunk has started no tool.
+        if (found.id !== undefined) sent = withoutUsedApprovals(sent, found.continues ?? sent);
+      }
       found.close();
     }
-    return randomId();
+    return [randomId(), sent];
   }
 
   /** Returns an answer with what is stored of it, if it exists. `absent` tells which errors mean that it does not. */
@@ -98,9 +133,14 @@ export class Exchange<R extends ChatRequest> {
     return new Reader(this.reconnect, { ...(id === null ? this.request : withAnswer(this.request, id)), abortSignal: this.#scope.signal }, this.options, lookup);
   }
 
-  #chain(answer: Answer, entry: Entry, message?: Message): Chain {
-    const find = (id: string, needed: boolean): Promise<Answer | undefined> => this.#find(id, needed ? "retried" : "once", (error) => hasStatus(refusalIn(error), 404, 410));
-    return new Chain(answer, entry, find, this.request.chatId, message);
+  #chain(answer: Answer, entry: Entry, message?: Message, sent?: Message): Chain {
+    const find = async (id: string, needed: boolean): Promise<Answer | undefined> => {
+      const found = await this.#find(id, needed ? "retried" : "once", (error) => hasStatus(refusalIn(error), 404, 410));
+      if (!found || (await within(writerMs, found.until(() => found.id !== undefined), this.#scope.signal)) !== timedOut) return found;
+      found.close();
+      return undefined;
+    };
+    return new Chain(answer, entry, find, this.request.chatId, message, sent);
   }
 
   async #deliver(open: () => Promise<Chain | undefined>): Promise<ReadableStream<Chunk> | null> {

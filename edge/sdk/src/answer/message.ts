@@ -29,6 +29,12 @@ export function lastStep(items: readonly Fields[]): Fields[] {
   return items.slice(items.map(({ type }) => type === "step-start" || type === "start-step").lastIndexOf(true) + 1);
 }
 
+/** Returns the calls of the last step that has any. */
+export function lastCalls(parts: readonly Fields[]): Fields[] {
+  const isTool = ({ toolCallId }: Fields): boolean => toolCallId !== undefined;
+  return lastStep(parts.slice(0, parts.map(isTool).lastIndexOf(true) + 1)).filter(isTool);
+}
+
 /** Returns chunks that give the page a call's whole input, but do not reach `onToolCall`. */
 export function silent({ input, ...call }: Fields): Fields[] {
   const start = { ...call, type: "tool-input-start" };

@@ -12,6 +12,9 @@ export interface ChatRequest {
   messages?: readonly { role: string }[];
 }
 
+/** Reports whether a request loads a message that is no longer the chat's last. The AI SDK tells a resume nothing of the messages. */
+export const isEarlier = (request: ChatRequest): boolean => (request as { metadata?: { earlier?: unknown } | null }).metadata?.earlier === true;
+
 /** The header's value, in any spelling of its name. */
 export const answerOf = (request: ChatRequest): string | null => new Headers(request.headers).get(answerHeader);
 

@@ -1,0 +1,30 @@
+// Compares a page's approvals and results with those of a stored follow-up. The stored ones count.
+import { type Fields, hasResult, lastCalls, type Message, resultOf } from "./message.js";
+
+const approved = (part: Fields | undefined): boolean | undefined => (part?.approval as { approved?: boolean } | undefined)?.approved;
+
+/** Returns each of the page's latest calls with its stored version. */
+function pairs(own: Message, stored: Message): [Fields, Fields][] {
+  const calls = lastCalls(stored.parts);
+  return lastCalls(own.parts).flatMap((part) => calls.filter(({ toolCallId }) => toolCallId === part.toolCallId).map((other): [Fields, Fields] => [part, other]));
+}
+
+/** Throws if the user has decided otherwise in the stored message. Version 6 of the AI SDK has no chunk that could correct the page. */
+export function checkApprovals(own: Message, stored: Message): void {
+  if (pairs(own, stored).some(([part, other]) => approved(other) !== undefined && approved(part) === !approved(other))) {
+    throw Object.assign(new Error("Another tab has decided otherwise, and its decision counts. Reload to see it."), { code: "approval-conflict" });
+  }
+}
+
+/** Returns the chunks that replace the page's results with the stored ones. */
+export function corrections(own: Message, stored: Message): Fields[] {
+  checkApprovals(own, stored);
+  return pairs(own, stored).flatMap(([part, other]) => (hasResult(other) && JSON.stringify(resultOf(part)) !== JSON.stringify(resultOf(other)) ? resultOf(other) : []));
+}
+
+/** Returns the message with an error for each call without a result that an earlier follow-up, which continued `earlier`, may have begun. */
+export function withoutUsedApprovals(own: Message, earlier: Message): Message {
+  const used = new Set(pairs(own, earlier).flatMap(([part, other]) => (approved(other) && !hasResult(part) ? [part] : [])));
+  const unknown = { state: "output-error", output: undefined, preliminary: undefined, errorText: "The tool was interrupted, and its outcome is unknown." };
+  return used.size === 0 ? own : { ...own, parts: own.parts.map((part) => (used.has(part) ? { ...part, ...unknown } : part)) };
+}
