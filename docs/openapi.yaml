@@ -376,11 +376,11 @@ paths:
               schema: { $ref: "#/components/schemas/offset" }
             Stream-Snapshot-Digest:
               schema: { type: string }
-            Stream-Forked-From:
+            Stream-Fork-Source:
               description: URL path of a fork's source, percent-encoded, if the client may read that source. It may be deleted.
               schema: { type: string }
-            Stream-Fork-Offset:
-              description: With `Stream-Forked-From`, the offset in the source at which the fork leaves it, including any sub-offset.
+            Stream-Fork-Point:
+              description: With `Stream-Fork-Source`, the offset in the source at which the fork leaves it, including any sub-offset.
               schema: { $ref: "#/components/schemas/offset" }
         "404":
           description: There is no such stream.

@@ -16,7 +16,7 @@ import (
 
 // forkFacts shows the source and the fork point, if the response to the stream's HEAD has them.
 func (c *Console) forkFacts(r *http.Request, d *streamInfo, head http.Header) g.Node {
-	path, err := url.Parse(head.Get("Stream-Forked-From"))
+	path, err := url.Parse(head.Get("Stream-Fork-Source"))
 	if err != nil || path.Path == "" {
 		return nil
 	}
@@ -25,7 +25,7 @@ func (c *Console) forkFacts(r *http.Request, d *streamInfo, head http.Header) g.
 		return nil
 	}
 	bucket, name, _ := strings.Cut(string(source), "/")
-	at := head.Get("Stream-Fork-Offset")
+	at := head.Get("Stream-Fork-Point")
 	point := "after " + size(d.position(at))
 	if d.numbered {
 		lookUp(r, 1, func(r *http.Request, _ int) {

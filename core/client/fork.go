@@ -13,6 +13,8 @@ import (
 const (
 	headerForkedFrom  = "Stream-Forked-From"
 	headerForkOffset  = "Stream-Fork-Offset"
+	headerForkSource  = "Stream-Fork-Source"
+	headerForkPoint   = "Stream-Fork-Point"
 	headerRecordFirst = "Stream-Record-First"
 	headerRecordNext  = "Stream-Record-Next"
 )
@@ -21,7 +23,7 @@ const (
 // Only Head reports them. They are empty if the stream is no fork, if the client may not read the
 // source, and from a server before release 0.8.
 func (i Info) ForkedFrom() (source string, at Offset) {
-	return i.Header.Get(headerForkedFrom), Offset(i.Header.Get(headerForkOffset))
+	return i.Header.Get(headerForkSource), Offset(i.Header.Get(headerForkPoint))
 }
 
 // Digest returns the SHA-256 of the stream's bytes from start to Next, as "sha-256=:BASE64:". That of a

@@ -96,8 +96,8 @@ func (h *heldHead) Write(p []byte) (int, error) {
 // no cache may store the response.
 func describeFork(head http.Header, t target, info *stream.Info) {
 	if path, ok := t.pathOf(info.Fork.Origin()); ok {
-		head[hForkedFrom] = []string{path}
-		head[hForkOffset] = []string{info.Written(info.Fork.At).String()} // inherited bytes keep their offsets
+		head[hForkSource] = []string{path}
+		head[hForkPoint] = []string{info.Written(info.Fork.At).String()} // inherited bytes keep their offsets
 	}
 }
 

@@ -19,6 +19,8 @@ const (
 	hStreamClosed     = "Stream-Closed"
 	hForkedFrom       = "Stream-Forked-From"
 	hForkOffset       = "Stream-Fork-Offset"
+	hForkSource       = "Stream-Fork-Source" // the conformance suite forbids the names of the request in responses
+	hForkPoint        = "Stream-Fork-Point"
 	hForkSubOffset    = "Stream-Fork-Sub-Offset"
 	hSSEDataEncoding  = "Stream-Sse-Data-Encoding"
 	hLastEventID      = "Last-Event-Id"
@@ -62,7 +64,7 @@ const (
 		"Retry-After, Vary, WWW-Authenticate, Stream-TTL, Stream-Expires-At, Stream-Next-Offset, " +
 		"Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-Extensions, Stream-SSE-Data-Encoding, " +
 		"Stream-Record-First, Stream-Record-Start, Stream-Record-Next, Stream-Digest, Stream-Digest-Start, Stream-Data-Content-Type, " +
-		"Stream-Forked-From, Stream-Fork-Offset, Stream-Identity, Stream-Created-At, Stream-Compaction, Stream-Compacted-Offset, " +
+		"Stream-Fork-Source, Stream-Fork-Point, Stream-Identity, Stream-Created-At, Stream-Compaction, Stream-Compacted-Offset, " +
 		"Link, Stream-Ignored-Headers, Stream-Ignored-Parameters, Stream-Retained-Offset, Stream-Snapshot-Offset, Stream-Snapshot-Digest, " +
 		"Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq"
 )

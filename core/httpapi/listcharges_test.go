@@ -158,11 +158,11 @@ func TestHeadNamesTheSourceOfAFork(t *testing.T) {
 		fork := fmt.Sprint(row.root, "fork", i)
 		at := s.create(row.source, "text/plain", "abc").header.Get("Stream-Next-Offset")
 		s.do("POST", row.source, "def", "Content-Type", "text/plain")
-		s.expect(s.do("HEAD", row.source, ""), http.StatusOK, hForkedFrom, "", hForkOffset, "")
+		s.expect(s.do("HEAD", row.source, ""), http.StatusOK, hForkSource, "", hForkPoint, "")
 		s.create(fork, "text/plain", "own", hForkedFrom, row.source, hForkOffset, at, hForkSubOffset, "1")
 		r := s.do("HEAD", fork, "")
-		s.expect(r, http.StatusOK, hForkedFrom, row.want, "Cache-Control", "no-store")
-		at = r.header.Get(hForkOffset)
+		s.expect(r, http.StatusOK, hForkSource, row.want, "Cache-Control", "no-store")
+		at = r.header.Get(hForkPoint)
 		if rest := s.do("GET", row.want+"?offset="+at, ""); rest.body != "ef" {
 			t.Errorf("%s has %q after the fork point", row.want, rest.body)
 		}
@@ -175,7 +175,7 @@ func TestHeadHidesASourceThatTheClientMayNotRead(t *testing.T) {
 		s := serve(t, refusingSecrets(refusal))
 		s.create("secret", "text/plain", "x")
 		s.create("fork", "text/plain", "", hForkedFrom, "secret")
-		s.expect(s.do("HEAD", "fork", ""), http.StatusOK, hForkedFrom, "", hForkOffset, "", "WWW-Authenticate", "")
+		s.expect(s.do("HEAD", "fork", ""), http.StatusOK, hForkSource, "", hForkPoint, "", "WWW-Authenticate", "")
 	}
 }
 
@@ -192,8 +192,8 @@ func TestAForwardingServerAsksUpstreamAboutASource(t *testing.T) {
 				if status == hung {
 					return errors.New("no server answers in time")
 				}
-				w.Header().Set(hForkedFrom, "upstream")
-				w.Header().Set(hForkOffset, "upstream")
+				w.Header().Set(hForkSource, "upstream")
+				w.Header().Set(hForkPoint, "upstream")
 				w.Header().Set("Retry-After", "upstream")
 				w.WriteHeader(status)
 				return nil
@@ -205,7 +205,7 @@ func TestAForwardingServerAsksUpstreamAboutASource(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		s.expect(s.do("HEAD", "fork", ""), http.StatusOK, hForkedFrom, want, hForkOffset, want, "Retry-After", want)
+		s.expect(s.do("HEAD", "fork", ""), http.StatusOK, hForkSource, want, hForkPoint, want, "Retry-After", want)
 	}
 }
 

@@ -211,7 +211,7 @@ func (g gate) hidesSources(server string) {
 	g.expect(http.StatusCreated, "PUT", server+wire.Root+"public/shared", "", forkOf(wire.Root+"internal/a"))
 	for base, shown := range map[string]bool{server: true, g.proxy: false} {
 		head := g.expect(http.StatusOK, "HEAD", base+wire.Root+"public/shared", "").Header
-		for _, name := range []string{"Stream-Forked-From", "Stream-Fork-Offset"} {
+		for _, name := range []string{"Stream-Fork-Source", "Stream-Fork-Point"} {
 			if (head.Get(name) != "") != shown {
 				g.t.Errorf("HEAD at %s has %s: %q", base, name, head.Get(name))
 			}

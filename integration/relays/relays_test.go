@@ -102,7 +102,7 @@ func (r *relay) hidesSource(t *testing.T, server, token string) {
 	check(t, err)
 	_, err = backend.Create(t.Context(), "shared", nil, bearer, wire.Field{Name: "Stream-Forked-From", Value: wire.Root + "secret"})
 	check(t, err)
-	if head := r.expect(t, 200, "HEAD", "shared", "").Header; head.Get("Stream-Forked-From")+head.Get("Stream-Fork-Offset") != "" {
+	if head := r.expect(t, 200, "HEAD", "shared", "").Header; head.Get("Stream-Fork-Source")+head.Get("Stream-Fork-Point") != "" {
 		t.Errorf("the user sees the source: %v", head)
 	}
 }

@@ -116,7 +116,7 @@ func TestADeletedSourceIsListedWithItsForks(t *testing.T) {
 	}
 	s.do("", "delete", "chat")
 	for _, c := range []struct{ got, want string }{
-		{s.print("head", "a b"), "Stream-Fork-Offset: " + at + "\nStream-Forked-From: /v1/stream/chat\n"},
+		{s.print("head", "a b"), "Stream-Fork-Point: " + at + "\nStream-Fork-Source: /v1/stream/chat\n"},
 		{s.print("head", "a b", "--json"), `"/v1/stream/chat"`},
 		{s.print("ls", "--deleted"), "NAME  TYPE              BYTES  FORKS\nchat  application/json  9      a b, c\n"},
 		{s.print("ls", "--deleted", "--json", "ch"), `"fork_count":2,"forks":["a b","c"]}`},

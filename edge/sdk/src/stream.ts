@@ -257,8 +257,8 @@ export class Stream<T = unknown> {
       nextRecord: numberIn(response, "Stream-Record-Next"),
       digest: response.headers.get("Stream-Digest") ?? undefined,
       digestStart: response.headers.get("Stream-Digest-Start") ?? undefined,
-      forkedFrom: response.headers.get("Stream-Forked-From") ?? undefined,
-      forkOffset: response.headers.get("Stream-Fork-Offset") ?? undefined,
+      forkedFrom: response.headers.get("Stream-Fork-Source") ?? undefined,
+      forkOffset: response.headers.get("Stream-Fork-Point") ?? undefined,
       ...originOf(response),
     };
   }

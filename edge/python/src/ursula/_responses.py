@@ -86,6 +86,6 @@ class Head:
             if algorithm == "sha-256"
             else None,
             digest_start=get("Stream-Digest-Start"),
-            forked_from=get("Stream-Forked-From"),
-            fork_offset=get("Stream-Fork-Offset"),
+            forked_from=get("Stream-Fork-Source"),
+            fork_offset=get("Stream-Fork-Point"),
         )
