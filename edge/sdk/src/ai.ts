@@ -5,8 +5,8 @@
 import { closeIfAbandoned, closeIfStale } from "./answer/abandoned.js";
 import { Backend, type BackendOptions, type Question } from "./answer/backend.js";
 import { Exchange, type Recent } from "./answer/exchange.js";
-import { type Chunk, heartbeatMs, type Mark, markType, type Stored } from "./answer/format.js";
-import { asContinued, type Fields } from "./answer/message.js";
+import { type Chunk, type Fields, heartbeatMs, type Mark, markType, type Stored } from "./answer/format.js";
+import { asContinued } from "./answer/message.js";
 import type { Reconnect, ResumeOptions } from "./answer/reader.js";
 import { answerHeader, answerOf, type ChatRequest } from "./answer/request.js";
 import { Gatherer } from "./answer/gatherer.js";

@@ -1,5 +1,4 @@
-import { type Mark, markType } from "./format.js";
-import type { Fields, Message } from "./message.js";
+import { type Fields, type Mark, markType, type Message } from "./format.js";
 import { nextTask } from "./pacer.js";
 import type { Reader } from "./reader.js";
 

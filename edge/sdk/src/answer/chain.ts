@@ -1,7 +1,8 @@
 import type { Answer } from "./answer.js";
 import { corrections } from "./decisions.js";
 import { attemptOf, Calls, followUpId, maxAttempts } from "./followup.js";
-import { chunksOf, chunksOfTool, type Fields, isCall, isResult, lastStep, type Message, resultOf, silent, unannounced } from "./message.js";
+import type { Fields, Message } from "./format.js";
+import { chunksOf, chunksOfTool, isCall, isResult, lastStep, resultOf, silent, unannounced } from "./message.js";
 
 /**
  * What the page has of the message. After `resume` it starts from nothing. With `send` and `join` it has all that precedes the answer,

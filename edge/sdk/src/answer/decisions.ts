@@ -1,5 +1,6 @@
 // Compares a page's approvals and results with those of a stored follow-up. The stored ones count.
-import { type Fields, hasResult, lastCalls, type Message, resultOf } from "./message.js";
+import type { Fields, Message } from "./format.js";
+import { hasResult, lastCalls, resultOf } from "./message.js";
 
 const approved = (part: Fields | undefined): boolean | undefined => (part?.approval as { approved?: boolean } | undefined)?.approved;
 

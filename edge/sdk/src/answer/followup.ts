@@ -1,7 +1,8 @@
 // Names the follow-ups of a message. A page computes the same names from the message as from its chunks, before it knows any result.
 import { encodeText } from "../bytes.js";
 import type { Answer } from "./answer.js";
-import { type Fields, hasResult, isResult, lastStep, type Message } from "./message.js";
+import type { Fields, Message } from "./format.js";
+import { hasResult, isResult, lastStep } from "./message.js";
 
 /** The most follow-ups with one key. Later ones get random IDs. */
 export const maxAttempts = 100;

@@ -1,9 +1,19 @@
 // The chunks in an answer's stream.
-import type { Message } from "./message.js";
 
 /** A UI message chunk of the AI SDK. The fields `seq` and `last` and the type `data-ursula` are reserved. */
 export interface Chunk {
   type: string;
+}
+
+/** A chunk, or a part of a message. */
+export type Fields = Chunk & Record<string, unknown>;
+
+/** The AI SDK's UI message. */
+export interface Message {
+  id: string;
+  role: string;
+  metadata?: unknown;
+  parts: readonly Fields[];
 }
 
 /** A chunk in the stream. All have `seq`, except for the last one. */

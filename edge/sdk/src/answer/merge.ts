@@ -1,6 +1,5 @@
 // Shortens a run of chunks. The AI SDK builds the same message from the result, and renders less often.
-import type { Chunk } from "./format.js";
-import type { Fields } from "./message.js";
+import type { Chunk, Fields } from "./format.js";
 
 /** The most characters of a merged delta. */
 const maxDelta = 64 * 1024;

@@ -1,15 +1,5 @@
 // The AI SDK's UI message, and the chunks that make a page build a given one without running its tools.
-import { type Chunk, markType } from "./format.js";
-
-/** A chunk, or a part of a message. */
-export type Fields = Chunk & Record<string, unknown>;
-
-export interface Message {
-  id: string;
-  role: string;
-  metadata?: unknown;
-  parts: readonly Fields[];
-}
+import { type Chunk, type Fields, markType, type Message } from "./format.js";
 
 /** Returns the message if a follow-up can continue it. */
 export function asContinued(message: { role: string } | undefined): Message | undefined {
