@@ -21,6 +21,7 @@ import (
 // S3 error codes.
 const (
 	noSuchKey          = "NoSuchKey"
+	noSuchVersion      = "NoSuchVersion"
 	preconditionFailed = "PreconditionFailed"
 	conflicting        = "ConditionalRequestConflict"
 	outOfRange         = "InvalidRange"
@@ -31,7 +32,7 @@ const (
 var advice = map[string]string{
 	"AccessDenied": "check the credentials and the policies; " +
 		"without the permission s3:ListBucket, S3 says this of a missing object, too",
-	"NoSuchVersion":                "the version has expired since it was listed: choose a later time",
+	noSuchVersion:                  "the version has expired since it was listed: choose a later time",
 	"NoSuchBucket":                 "create the bucket, or correct its name",
 	"PermanentRedirect":            "the bucket is in another region: set --s3-region, and check --s3-endpoint",
 	"AuthorizationHeaderMalformed": "the bucket is in another region: set --s3-region, and check --s3-endpoint",

@@ -66,8 +66,8 @@ func (b *Store) checkVersioning(ctx context.Context, at time.Time) error {
 
 // eachChange lists the versions and delete markers of the objects that List would show, with one request for 1000.
 // The versions of a key come newest first, and so do its markers, but the SDK loses the order between the two.
-func (b *Store) eachChange(ctx context.Context, retry Retry, visit func(key string, c change)) error {
-	in := &s3.ListObjectVersionsInput{Bucket: &b.options.Bucket, Prefix: &b.prefix}
+func (b *Store) eachChange(ctx context.Context, retry Retry, prefix string, visit func(key string, c change)) error {
+	in := &s3.ListObjectVersionsInput{Bucket: &b.options.Bucket, Prefix: aws.String(b.prefix + prefix)}
 	for {
 		var page *s3.ListObjectVersionsOutput
 		err := retry(ctx, func() (err error) { page, err = b.listVersions(ctx, in); return err })

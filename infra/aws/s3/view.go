@@ -19,8 +19,9 @@ import (
 // ErrReadOnly is the result of every write to a View.
 var ErrReadOnly = errors.New("a past state of a store cannot be changed")
 
-// View is a versioned bucket as it was at a past time. It sends no request that writes, and keeps one entry in memory
-// for each key, however many versions that has.
+// View is a versioned bucket as it was at a past time, or some of its OldVersions.
+// It sends no request that writes, and keeps one entry in memory for each key, however many
+// versions that has.
 //
 // An expired version leaves no trace, so its object looks as if it was created later. A caller that knows which
 // objects there must have been can tell by Oldest.
@@ -64,7 +65,7 @@ func (b *Store) AsOf(ctx context.Context, at time.Time, retry Retry) (*View, err
 	}
 	v := &View{store: b, histories: make(map[string]history)}
 	var next change // the first one that the view leaves out; it shows whether versioning was on
-	err := b.eachChange(ctx, retry, func(key string, c change) {
+	err := b.eachChange(ctx, retry, "", func(key string, c change) {
 		h := v.histories[key]
 		if h.oldest.IsZero() || c.time.Before(h.oldest) {
 			h.oldest = c.time
