@@ -20,6 +20,7 @@ absolute = $(call quoted,$(abspath $(1)))
 BINARY := bin/ursula
 S3_SERVER := bin/versitygw
 export URSULA_TEST_S3_SERVER := $(abspath $(S3_SERVER))
+export URSULA_TEST_MINIO := $(abspath bin/minio/bin/minio)
 SDK := edge/sdk
 NODE_DIRS := integration/conformance integration/client integration/peer integration/relays $(SDK) docs/examples
 PEER_DIR := integration/peer
@@ -232,7 +233,11 @@ test-e2e-race: s3-server
 	URSULA_TEST_BINARY=$(call absolute,$(BINARY))-race go test -vet=off -count=1 -timeout 30m ./integration/peers ./integration/chaos -skip TestOtherDeployments $(REPORT)
 
 .PHONY: e2e-tools
-e2e-tools: build s3-server helm-tools node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json)
+e2e-tools: build s3-server helm-tools node-modules python-modules system-packages $(if $(URSULA_TEST_LONG),$(LONG_MODULES)/.package-lock.json minio)
+
+.PHONY: minio
+minio: ## install the pinned MinIO, on which the long run follows the runbooks too
+	@integration/s3server/install-minio.sh bin/minio
 
 .PHONY: test-monitoring
 test-monitoring: ## check dashboards and alert rules against the exported metrics

@@ -158,11 +158,22 @@ func TestExamples(t *testing.T) {
 		name, _, _ := strings.Cut(path.Base(file), ".")
 		t.Run(name, func(t *testing.T) {
 			harness.Parallel(t)
-			s := newSite(t, gateway)
-			for _, step := range scenario(t, file) {
-				s.run(step)
-			}
+			play(t, file, "versitygw", gateway)
 		})
+		if harness.Long() && slices.Contains([]string{"lost", "store", "versions"}, name) { // the runbooks of the object store
+			t.Run(name+"-on-minio", func(t *testing.T) {
+				harness.Parallel(t)
+				play(t, file, "minio", s3server.MinIO(t))
+			})
+		}
+	}
+}
+
+// play runs a scenario with an S3 server, of which host.sh knows the kind.
+func play(t *testing.T, file, kind, program string) {
+	s := newSite(t, kind, program)
+	for _, step := range scenario(t, file) {
+		s.run(step)
 	}
 }
 
@@ -182,14 +193,14 @@ type site struct {
 	pages    map[string]string // by host: the page whose variables its shell has
 }
 
-func newSite(t *testing.T, gateway string) *site {
+func newSite(t *testing.T, s3Kind, s3Program string) *site {
 	t.Helper()
 	var err error
 	ctx, stop := context.WithCancel(t.Context())
 	s := &site{t: t, dir: t.TempDir(), stop: stop, pages: map[string]string{}}
 	// All processes of the PID namespace end with site.sh, which ends when its input does.
 	cmd := exec.CommandContext(ctx, "unshare", "--map-root-user", "--net", "--mount", "--pid", "--mount-proc", "--kill-child",
-		"bash", "testdata/site.sh", s.dir, os.Getenv(harness.BinaryVar), gateway)
+		"bash", "testdata/site.sh", s.dir, os.Getenv(harness.BinaryVar), s3Kind, s3Program)
 	cmd.Env, cmd.Stderr = environment(t), t.Output()
 	if s.requests, err = cmd.StdinPipe(); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@
 package s3server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -41,6 +42,17 @@ func Program(t testing.TB) string {
 	path, err := build()
 	if err != nil {
 		t.Fatal(err)
+	}
+	return path
+}
+
+// MinIO returns the path of a second S3 server, for the long run: the one in URSULA_TEST_MINIO,
+// which the Makefile sets, or else the one that `make minio` installs.
+func MinIO(t testing.TB) string {
+	t.Helper()
+	path := cmp.Or(os.Getenv("URSULA_TEST_MINIO"), filepath.Join(harness.Path(t), "bin", "minio", "bin", "minio"))
+	if _, err := os.Stat(path); err != nil {
+		t.Fatalf("%v: run make minio", err)
 	}
 	return path
 }

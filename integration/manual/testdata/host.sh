@@ -73,26 +73,42 @@ install_everywhere() {
     tee "${files[@]}" >/dev/null
 }
 
+# s3 METHOD PATH [CURL_FLAG...] sends a request to the S3 server.
+s3() {
+    curl --fail-with-body -X "$1" "$AWS_ENDPOINT_URL_S3/$2" -H 'X-Amz-Content-Sha256: UNSIGNED-PAYLOAD' \
+        --aws-sigv4 "aws:amz:$AWS_REGION:s3" --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" "${@:3}"
+}
+
+# s3_keys BUCKET prints the first 1000 keys of a bucket, sorted.
+s3_keys() { s3 GET "$1?list-type=2" | grep -oP '(?<=<Key>)[^<]+' | sort; }
+
 # start_s3 BUCKET... starts an S3 server at AWS_ENDPOINT_URL_S3, in the network namespace of site.sh.
 start_s3() {
-    mkdir -p "$HOSTS/metadata" "${@/#/$HOSTS/s3/}"
-    nsenter --net=/proc/1/ns/net versitygw --port 10.0.0.254:9000 --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY" \
-        --region "$AWS_REGION" --keep-alive --quiet posix --sidecar "$HOSTS/metadata" ${versions:+--versioning-dir "$versions"} \
-        "$HOSTS/s3" >"$DIR/s3.log" 2>&1 &
-    until curl --silent "$AWS_ENDPOINT_URL_S3"; do
+    local bucket server
+    mkdir -p "$HOSTS/metadata" "$HOSTS/s3"
+    if [[ $S3_SERVER == minio ]]; then
+        server=(env "MINIO_ROOT_USER=$AWS_ACCESS_KEY_ID" "MINIO_ROOT_PASSWORD=$AWS_SECRET_ACCESS_KEY" "MINIO_SITE_REGION=$AWS_REGION"
+            MINIO_BROWSER=off MINIO_UPDATE=off minio server --quiet --address 10.0.0.254:9000)
+    else
+        server=(versitygw --port 10.0.0.254:9000 --access "$AWS_ACCESS_KEY_ID" --secret "$AWS_SECRET_ACCESS_KEY"
+            --region "$AWS_REGION" --keep-alive --quiet posix --sidecar "$HOSTS/metadata" ${versions:+--versioning-dir "$versions"})
+    fi
+    nsenter --net=/proc/1/ns/net "${server[@]}" "$HOSTS/s3" >"$DIR/s3.log" 2>&1 &
+    until s3 GET '' --silent; do
         kill -0 $! || return
         sleep 0.05
     done
+    for bucket; do
+        s3 PUT "$bucket" -d "<CreateBucketConfiguration><LocationConstraint>$AWS_REGION</LocationConstraint></CreateBucketConfiguration>" || return
+    done
 }
 
-# start_versioned_s3 BUCKET is start_s3 for a bucket that keeps versions.
+# start_versioned_s3 BUCKET... is start_s3 where the first bucket keeps versions.
 start_versioned_s3() {
     local versions=$HOSTS/versions
     mkdir "$versions"
-    start_s3 "$1" || return
-    curl --fail-with-body -X PUT "$AWS_ENDPOINT_URL_S3/$1?versioning=" -H 'X-Amz-Content-Sha256: UNSIGNED-PAYLOAD' \
-        --aws-sigv4 "aws:amz:$AWS_REGION:s3" --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
-        -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
+    start_s3 "$@" || return
+    s3 PUT "$1?versioning=" -d '<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>'
 }
 
 # keep NAME... makes a scenario's variables or functions outlast another_shell.

@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Usage: site.sh DIR URSULA VERSITYGW, as the first process of new user, network, mount and PID namespaces.
+# Usage: site.sh DIR URSULA versitygw|minio S3_PROGRAM, as the first process of new user, network, mount and PID namespaces.
 # Connects the hosts node1 to node4 (10.0.0.1 to 10.0.0.4) and edge1 (10.0.0.5) by a bridge. For each
 # host name on its input, it runs DIR/script in that host's shell, which prints the exit status.
 set -euo pipefail
-export DIR=$1 HOSTS=$1/hosts
+export DIR=$1 HOSTS=$1/hosts S3_SERVER=$3
 host_script=$(realpath "$(dirname "$0")/host.sh")
 
 mkdir "$DIR/bin" "$HOSTS"
 ln -s "$2" "$DIR/bin/ursula"
-ln -s "$3" "$DIR/bin/versitygw"
+ln -s "$4" "$DIR/bin/$S3_SERVER"
 mount -t tmpfs hosts "$HOSTS"
 export PATH=$DIR/bin:$PATH URSULA_SEGMENT_BYTES=1MiB # small segments save CPU
 export AWS_ENDPOINT_URL_S3=http://10.0.0.254:9000 AWS_REGION=eu-central-1 AWS_EC2_METADATA_DISABLED=true
