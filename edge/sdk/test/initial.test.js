@@ -152,3 +152,26 @@ test("with the local copy of another stream, it rejects as loaded does", async (
   await assert.rejects(provider.loaded, { code: "stream-replaced" });
   await assert.rejects(provider.initialize(never), { code: "stream-replaced" });
 });
+
+for (const [name, kind] of Object.entries(kinds)) {
+  test(`${name}: a 404 that arrives after another tab has created the stream does not make the document gone`, async (t) => {
+    const [stream, storage, gone] = [bucket.stream(fresh()), memoryStorage(), []];
+    let other;
+    const intercept = async (url, init) => {
+      if (other) return undefined;
+      const response = await fetch(url, init);
+      assert.equal(response.status, 404);
+      other = openDocument(t, kind, stream, { storage });
+      await other.provider.initialize((draft) => kind.type(draft, "first"));
+      await other.provider.destroy();
+      return response;
+    };
+    const { doc, provider, errors } = openDocument(t, kind, stream, { storage, intercept, onStatus: (status) => status.gone && gone.push(status.gone) });
+    await provider.loaded;
+    assert.deepEqual([await provider.initialize((draft) => kind.type(draft, "second")), read(doc), gone, errors], [false, "first", [], []]);
+    await provider.destroy();
+    const offline = openDocument(t, kind, stream, { storage, intercept: () => Promise.reject(new TypeError("fetch failed")) });
+    await until(() => offline.provider.status.localLoaded);
+    assert.equal(read(offline.doc), "first");
+  });
+}

@@ -104,6 +104,11 @@ export class LocalCopy {
     return !this.#hadState && !this.#uninformed && !this.unread;
   }
 
+  /** Whether a read of the storage has shown that the stream has existed. */
+  get used(): boolean {
+    return this.#hadState;
+  }
+
   /** The updates that the next save deletes. */
   get obsolete(): Pending[] {
     return [...this.#obsolete.values()];

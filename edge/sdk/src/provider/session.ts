@@ -187,7 +187,7 @@ export class Session {
   /** One attempt: it connects, and serves until something fails. */
   async #serve(signal: AbortSignal): Promise<never> {
     const { ledger, faults } = this;
-    const head = await find(this.#stream, () => this.#mayCreate(), signal);
+    const head = await this.#find(signal);
     const format = formatOf(head, ledger.local.formats);
     if ((await this.#unbound()) && head.identity !== undefined) {
       await this.copy?.agree(head.identity);
@@ -226,6 +226,16 @@ export class Session {
     }).then(() => this.#poll(signal));
     await abortable(Promise.race([read, this.#write(mirror, head.identity, signal), this.#watchGap(mirror, signal), this.#watchDoubt(mirror, signal)]), signal);
     throw new Reconnect();
+  }
+
+  /** A 404 proves nothing if the stream's existence became known after the request began: another tab may have created it since. */
+  #find(signal: AbortSignal): Promise<Head> {
+    const [identity, used] = [this.ledger.identity, this.copy?.used];
+    return find(this.#stream, async () => {
+      const allowed = await this.#mayCreate();
+      if (identity !== this.ledger.identity || used !== this.copy?.used) throw new Reconnect();
+      return allowed;
+    }, signal);
   }
 
   /** Throws while the storage cannot be read, because only the storage knows whether the document was deleted. */
