@@ -31,6 +31,17 @@ export function discardedOf(Y: Yjs, { store }: Y.Doc): Ranges {
   return ranges;
 }
 
+/** Reports whether the document has all operations of a version, and has discarded only content that was deleted by then. */
+export function canRestore(Y: Yjs, doc: Y.Doc, { sv, ds }: Y.Snapshot): boolean {
+  const [inserted, deleted] = [new Ranges(), new Ranges()];
+  for (const [author, end] of sv) {
+    if (Y.getState(doc.store, author) < end) return false;
+    inserted.add(String(author), 0, end);
+  }
+  for (const [author, items] of ds.clients) for (const { clock, len } of items) deleted.add(String(author), clock, clock + len);
+  return !doc.gc && !inserted.minus(deleted).overlaps(discardedOf(Y, doc));
+}
+
 /** Ends a document's garbage collection in the transaction that brings the mark, from whatever source. It returns a function that stops watching. */
 export function obeyMark(doc: Y.Doc): () => void {
   const check = (): void => {

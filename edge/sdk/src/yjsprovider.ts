@@ -5,7 +5,7 @@ import { framedFormat, jsonFormat } from "./provider/format.js";
 import type { ProviderOptions } from "./provider/options.js";
 import { Provider } from "./provider/provider.js";
 import { Stream } from "./stream.js";
-import { discardedOf, isMarked, markRanges, markUpdate, obeyMark } from "./yjshistory.js";
+import { canRestore, discardedOf, isMarked, markRanges, markUpdate, obeyMark } from "./yjshistory.js";
 import { exportRanges, rangesOf, versionOf, type Yjs } from "./yjsranges.js";
 import { replicaOf } from "./yjsreplica.js";
 import { type Awareness, YjsRoster } from "./yjsroster.js";
@@ -24,10 +24,10 @@ export interface YjsProvider<A extends Awareness = Awareness> extends Provider<Y
   /** The option `awareness`, where editor bindings such as Tiptap's carets look for it. */
   awareness: A | undefined;
   /**
-   * Reports whether the stream keeps its history, and the document has discarded none of that. Otherwise `Y.createDocFromSnapshot`
-   * may give wrong content, so ask before you restore a version. It walks the whole document.
+   * Reports whether the document still has all content that a version shows. Otherwise `Y.createDocFromSnapshot` throws or gives
+   * wrong content, so ask before you restore one. It walks the whole document.
    */
-  hasHistory(): boolean;
+  hasHistory(version: Y.Snapshot): boolean;
 }
 
 /** The documents that have a provider, or have not changed since they had one, with the number of their providers. */
@@ -116,5 +116,5 @@ export function connect<A extends Awareness>(Y: Yjs, doc: Y.Doc, stream: Stream 
     },
   };
   const provider = new Provider(local, typeof stream === "string" ? new Stream(stream) : stream, options, awareness && new YjsRoster(awareness, origin));
-  return Object.assign(provider, { awareness, hasHistory: () => Provider.hasHistory(provider) });
+  return Object.assign(provider, { awareness, hasHistory: (version: Y.Snapshot) => canRestore(Y, doc, version) });
 }

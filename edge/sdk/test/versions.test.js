@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import * as Y from "yjs";
-import { base64, kinds, memoryStorage, openDocument, read } from "./documents.js";
+import { base64, kinds, memoryStorage, openDocument, read, tool } from "./documents.js";
 import { bucket, create, fresh, json, until } from "./setup.js";
 
 const { yjs, loro } = kinds;
@@ -200,7 +200,7 @@ for (const [own, keepHistory] of [[false], [true], [false, true]]) {
     const [warned, first] = [warnings(t, stream), await open(t, stream, { storage })];
     yjs.type(first.doc, draft);
     await first.provider.flush();
-    assert.equal(first.provider.hasHistory(), false);
+    assert.equal(first.provider.hasHistory(Y.snapshot(first.doc)), false);
     await first.provider.destroy();
     await openDocument(t, yjs, stream, editor()).provider.flush();
     let online = false;
@@ -211,25 +211,42 @@ for (const [own, keepHistory] of [[false], [true], [false, true]]) {
     doc.getText("t").delete(0, 3);
     online = true;
     await provider.loaded;
-    assert.equal(provider.hasHistory(), Boolean(keepHistory));
+    assert.equal(provider.hasHistory(version), Boolean(keepHistory));
     await provider.flush();
     assert.equal(warned(/discarded/), keepHistory ? 0 : 1);
     await provider.flush();
-    assert.deepEqual([provider.hasHistory(), warned(/discarded/)], keepHistory ? [true, 0] : [false, 1]);
+    assert.deepEqual([provider.hasHistory(version), warned(/discarded/)], keepHistory ? [true, 0] : [false, 1]);
     await provider.destroy();
     const again = await open(t, stream, { storage });
-    assert.deepEqual([again.provider.hasHistory(), read(Y.createDocFromSnapshot(again.doc, version))], [true, text]);
+    assert.deepEqual([again.provider.hasHistory(version), read(Y.createDocFromSnapshot(again.doc, version))], [true, text]);
   });
 }
 
 test("content that the stream has lost too is no reason for a warning", async (t) => {
   const stream = bucket.stream(fresh());
   const [warned, author] = [warnings(t, stream), await open(t, stream, publisher)];
-  await revise(author);
+  const lost = await revise(author);
   await compact(stream, author);
-  const { provider } = openDocument(t, yjs, stream, editor());
+  const { doc, provider } = openDocument(t, yjs, stream, editor());
   await provider.flush();
-  assert.deepEqual([provider.hasHistory(), warned(/discarded/)], [true, 0]);
+  assert.deepEqual([provider.hasHistory(lost), provider.hasHistory(Y.snapshot(doc)), warned(/discarded/)], [false, true, 0]);
+});
+
+test("hasHistory is false for exactly the versions that a collecting publisher has erased", async (t) => {
+  const stream = bucket.stream(fresh());
+  const author = await open(t, stream, editor());
+  const [erased, kept] = [await revise(author), Y.snapshot(author.doc)];
+  author.doc.getMap("m").set("nested", new Y.Text("text"));
+  const nested = Y.snapshot(author.doc);
+  author.doc.getMap("m").delete("nested");
+  await author.provider.flush();
+  await author.provider.destroy();
+  const collecting = new Y.Doc();
+  Y.applyUpdate(collecting, yjs.encode(author.doc));
+  await stream.publishSnapshot((await stream.head()).offset, yjs.encode(collecting));
+  yjs.type(author.doc, "unsent");
+  const { provider } = await open(t, stream, editor());
+  assert.deepEqual([erased, kept, nested, Y.snapshot(author.doc)].map(provider.hasHistory), [false, true, false, false]);
 });
 
 for (const closed of [false, true]) {
@@ -242,7 +259,7 @@ for (const closed of [false, true]) {
     for (const options of [{ ...editor(), storage }, { storage }, editor()]) {
       const { provider, errors } = await open(t, stream, { ...options, intercept, onStatus });
       await provider.flush();
-      assert.deepEqual([provider.status.synced, provider.hasHistory()], [true, false]);
+      assert.equal(provider.status.synced, true);
       await provider.destroy();
       assert.deepEqual([errors, pending, (await storage.load()).pending], [[], 0, []]);
     }
@@ -258,16 +275,24 @@ for (const closed of [false, true]) {
   });
 }
 
-test("the manual's backend keeps the content and its versions", async (t) => {
-  const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/documents.md`, "utf8");
-  const publish = new Function("Y", `return ${/^async function publishSnapshot.*?^}/ms.exec(page)[0]}`)(Y);
-  const stream = bucket.stream(fresh());
-  const author = await open(t, stream, editor());
-  const version = await revise(author);
-  await publish(stream);
-  yjs.type(author.doc, "!");
-  await author.provider.flush();
-  await author.provider.destroy();
-  for (let n = 0; n < 2; n++) await publish(stream);
-  assert.deepEqual([(await stream.bootstrap()).messages, await shown(t, stream, version), read((await open(t, stream)).doc)], [[], draft, read(author.doc)]);
-});
+for (const contentType of [json, "application/octet-stream"]) {
+  test(`${contentType}: the manual's backend keeps the content and its versions, and skips what is no update`, async (t) => {
+    const page = readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/documents.md`, "utf8");
+    const publish = new Function("Y", "decoding", `${/^async function publishSnapshot.*?(?=^```)/ms.exec(page)[0]} return publishSnapshot`)(Y, tool("lib0/decoding"));
+    const stream = await create(fresh(), contentType);
+    const author = await open(t, stream, editor());
+    const version = await revise(author);
+    await publish(stream);
+    for (const junk of ['{"version":"v1"}', '"text"']) await stream.append(junk, { contentType });
+    yjs.type(author.doc, "!");
+    await author.provider.flush();
+    await author.provider.destroy();
+    for (let n = 0; n < 2; n++) await publish(stream);
+    const { messages, parts } = await stream.bootstrap();
+    assert.deepEqual([messages, parts, await shown(t, stream, version), read((await open(t, stream)).doc)], [[], [], draft, read(author.doc)]);
+    const { offset } = await stream.head();
+    await stream.append("0", { contentType }); // a copy's filler for updates that are missing
+    await publish(stream);
+    assert.equal((await stream.head()).snapshotOffset, offset);
+  });
+}

@@ -5,7 +5,7 @@ import type { Ranges } from "./ranges.js";
 
 const lost =
   "this document has discarded deleted content that the stream keeps, so its versions can be wrong until it is opened in a new Y.Doc. " +
-  "Pass keepHistory: true in every editor that makes or restores versions, and check hasHistory() before restoring one";
+  "Pass keepHistory: true in every editor that makes or restores versions, and check hasHistory(version) before restoring one";
 
 /** Tells the application when its document does not have the history that it may expect. */
 export class History {
@@ -17,11 +17,6 @@ export class History {
     private readonly local: Local,
     private readonly url: string,
   ) {}
-
-  /** Reports whether the stream keeps its history, and the document has discarded none of that. */
-  whole(mirror: Mirror | undefined): boolean {
-    return this.#lacking(mirror)?.empty === true;
-  }
 
   /** Warns if the document has discarded content that the mirror has. */
   check(mirror: Mirror | undefined): void {

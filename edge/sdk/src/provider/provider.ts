@@ -59,11 +59,6 @@ export class Provider<Doc extends object = object> {
     void this.#publishStatus();
   }
 
-  /** @internal */
-  static hasHistory(provider: Provider): boolean {
-    return provider.#ledger.history.whole(provider.#ledger.mirror);
-  }
-
   /** Resolves when the document has what the stream had. It rejects if the server refuses the stream; read it again after that has changed. */
   get loaded(): Promise<void> {
     if (this.#session.loaded) return Promise.resolve();
