@@ -68,6 +68,21 @@ def answer(status: int, code: str = "") -> Fault:
     return lambda _: httpx.Response(status, headers=headers, json={"code": code})
 
 
+def altered(without: str = "", cut: int = 0, accept: bool = True) -> Fault:
+    """Return a proxy that drops a header of the response, or the end of its body."""
+
+    def fault(request: httpx.Request) -> httpx.Response:
+        if not accept:
+            request.headers.pop("Accept", None)
+        response = forward(request)
+        dropped = without.lower(), "content-length"
+        headers = [h for h in response.headers.items() if h[0] not in dropped]
+        body = response.content[: -cut or None]
+        return httpx.Response(response.status_code, headers=headers, content=body)
+
+    return fault
+
+
 def messages(stream: Stream, **options: Any) -> list[Any]:
     return [m for batch in stream.read(**options) for m in batch.messages]
 
@@ -186,6 +201,35 @@ class Retries(Case):
         self.stream.append(2, close=True)
         self.link.faults = [lose, *[answer(503)] * 200]
         self.assertEqual([batch.messages for batch in batches], [[2]])
+
+    def test_a_read_without_progress_is_a_reported_failure(self) -> None:
+        self.stream.append(1, 2)
+        self.link.faults = [altered("Stream-Up-To-Date")] * 3
+        self.assertEqual(messages(self.stream), [1, 2])
+        self.assertEqual(len(self.causes), 2)
+        self.link.faults = [altered("Stream-Up-To-Date")] * 3
+        with self.assertRaisesRegex(UnavailableError, "Stream-Up-To-Date"):
+            messages(self.open(retry_for=0).stream(self.stream.name))
+
+    def test_a_live_read_that_misses_the_end_is_a_reported_failure(self) -> None:
+        self.stream.append(1, close=True)
+        self.link.faults = [altered("Stream-Closed")] * 3
+        self.assertEqual(messages(self.stream, live=True), [1])
+        self.assertEqual(len(self.causes), 2)
+
+    def test_a_cut_message_is_read_again(self) -> None:
+        self.stream.append({"a": [1]}, 234)
+        for accept in True, False:
+            self.causes.clear()
+            self.link.faults = [altered(cut=n, accept=accept) for n in (2, 6)]
+            self.assertEqual(messages(self.stream), [{"a": [1]}, 234])
+            self.assertEqual(len(self.causes), 2)
+
+    def test_a_stream_of_bytes_may_end_within_a_line(self) -> None:
+        stream = self.open(retry_for=0).stream("lines")
+        stream.create(content_type="application/x-ndjson")
+        stream.append_bytes(b'{"a":', "application/x-ndjson")
+        self.assertEqual([batch.data for batch in stream.read()], [b'{"a":'])
 
     def test_the_timeout_and_retry_for_limit_a_silence(self) -> None:
         def silence(request: httpx.Request) -> httpx.Response:

@@ -147,6 +147,30 @@ class Cases(unittest.TestCase):
             with self.subTest(old=old, new=new), tampering(change):
                 self.assertEqual(audit(self.boat)[::2], ("failed", results))
 
+    def test_missing_headers_leave_the_audit_incomplete(self) -> None:
+        async def report() -> Any:
+            url = os.environ["URSULA_URL"]
+            async with ursula.AsyncBucket(url, retry_for=0) as own:
+                return await app.audit(own, own.stream(f"sessions/{self.boat}"))
+
+        needed = "Record-First", "Record-Next", "Digest", "Digest-Start", "Next-Offset"
+        cases = [(self.trip, name) for name in (*needed, "Up-To-Date")]
+        cases += [("", name) for name in (*needed, "Fork-Source", "Fork-Point")]
+        for where, name in cases:
+
+            def strip(
+                path: str,
+                headers: httpx.Headers,
+                body: bytes,
+                case: Any = (where, name),
+            ) -> bytes:
+                if case[0] in path:
+                    headers.pop(f"Stream-{case[1]}", None)
+                return body
+
+            with self.subTest(where=where, name=name), tampering(strip):
+                self.assertEqual(asyncio.run(report())["verdict"], "incomplete")
+
     def test_appends_during_the_audit_do_not_fail_it(self) -> None:
         def append(path: str, _: httpx.Headers, body: bytes) -> bytes:
             for name in self.trip, self.boat:

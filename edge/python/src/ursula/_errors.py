@@ -26,7 +26,7 @@ class UnknownOutcomeError(Exception):
 
 
 class ForeignAnswerError(Exception):
-    """A successful response that is not the server's, as from a captive portal."""
+    """A successful response that is not the server's, or that a proxy has damaged."""
 
 
 FAILURES = (UrsulaError, ForeignAnswerError, httpx.RequestError)

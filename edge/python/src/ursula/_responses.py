@@ -13,6 +13,22 @@ from ._json import JSON
 LINES = "application/x-ndjson"
 
 
+def is_cut(response: httpx.Response) -> bool:
+    """Report whether a read of a JSON stream ends within a message."""
+    headers, data = response.headers, response.content
+    if not data:
+        return False
+    content_type = headers.get("Content-Type", "").partition(";")[0]
+    if content_type == JSON:
+        try:
+            json.loads(data, parse_int=str)  # int has a limit of digits
+        except ValueError:
+            return True
+    # A stream of bytes may have the type of lines too, and may end anywhere.
+    is_json = "json-record-coordinates" in headers.get("Stream-Extensions", "")
+    return is_json and content_type == LINES and not data.endswith(b"\n")
+
+
 @dataclass(frozen=True)
 class Batch:
     """A piece of a stream. A read from its offset continues after it."""

@@ -8,9 +8,15 @@ import httpx
 
 from ._appender import Appender
 from ._connection import Connection, Retries, allow_poll, has_fields, has_offset
-from ._errors import FAILURES, UrsulaError, is_lasting, may_be_applied
+from ._errors import (
+    FAILURES,
+    ForeignAnswerError,
+    UrsulaError,
+    is_lasting,
+    may_be_applied,
+)
 from ._json import JSON, array, encode
-from ._responses import LINES, Batch, Head
+from ._responses import LINES, Batch, Head, is_cut
 from ._urls import stream_path
 from ._writer import AsyncWriter
 
@@ -172,7 +178,24 @@ class AsyncStream:
         request = self._connection.build("GET", self._path, {"Accept": LINES}, query)
         if "live" in query:
             allow_poll(request, POLL_SECONDS)
-        return await self._connection.request(request, has_offset, endless)
+
+        def proof(response: httpx.Response) -> bool:
+            if not has_offset(response):
+                return False
+            if is_cut(response):
+                raise ForeignAnswerError(f"GET {self._path}: a message is cut off")
+            stayed = response.headers["Stream-Next-Offset"] == query.get("offset")
+            if stayed and "Stream-Closed" not in response.headers:
+                # The server sends a cursor after a poll's wait, unless the stream ends.
+                name = "Stream-Cursor" if "live" in query else "Stream-Up-To-Date"
+                if name not in response.headers and ("live" in query or not endless):
+                    raise ForeignAnswerError(
+                        f"GET {self._path}: the response has no data, and neither"
+                        f" {name} nor Stream-Closed; a proxy may drop these headers"
+                    )
+            return True
+
+        return await self._connection.request(request, proof, endless)
 
     async def _put(
         self,
