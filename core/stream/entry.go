@@ -107,3 +107,18 @@ func (s *Snapshot) SharedObjects() (n int) {
 	}
 	return n
 }
+
+// Info describes the stream, even if clients cannot see it.
+func (e Entry) Info() Info { return e.state.info() }
+
+// Flushed returns the flushed part of the stream.
+func (e Entry) Flushed() *Flushed { return new(Flushed).describe(e.state) }
+
+// Info describes a stream, even if clients cannot see it. Check Err if there is none.
+func (s *Snapshot) Info(name Name) (Info, bool) {
+	st, ok := s.streams.Get(name)
+	if !ok {
+		return Info{}, false
+	}
+	return st.info(), true
+}

@@ -1,0 +1,123 @@
+// Package search finds the bytes of streams in object stores by stream and position, whatever object has them now.
+// Recovery and repair share it.
+//
+// Names, incarnations, positions and object keys are all used again in other histories, so it returns bytes only with a
+// proof that they are the wanted ones. DESIGN.md has the argument.
+//
+// The package only reads. It takes a missing or damaged object for one that lacks the bytes; any other error of a store
+// ends the call.
+package search
+
+import (
+	"context"
+	"encoding/json"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// Origin identifies the history of a group's state.
+type Origin struct {
+	Store  string `json:"store,omitempty"`  // see manifest.StoreIdentity; "" if unknown
+	Parent string `json:"parent,omitempty"` // likewise
+	// Lineage must cover the state from which a Want is made. It may be read later, but not earlier.
+	Lineage manifest.Lineage `json:"lineage,omitempty"`
+	// Ancestors are the lineages of the states that restores have continued, newest first.
+	Ancestors []manifest.Lineage `json:"ancestors,omitempty"`
+}
+
+// AncestorsKey is the metadata entry in which a restore records Origin.Ancestors of a group, as JSON.
+const AncestorsKey = "cluster/ancestors"
+
+// NewOrigin returns the origin of a group's state. ancestors is the value of its entry AncestorsKey, or nil.
+func NewOrigin(id manifest.StoreIdentity, lineage manifest.Lineage, ancestors []byte) *Origin {
+	o := &Origin{Store: id.Store, Parent: id.Parent, Lineage: lineage}
+	if json.Unmarshal(ancestors, &o.Ancestors) != nil {
+		o.Ancestors = nil // which only proves less
+	}
+	return o
+}
+
+// Stream is what a state knows of a stream. It may be a hidden or an internal one.
+type Stream struct {
+	// Origin can take some KiB, and is the same for all streams of a group. A page of wants may carry it once.
+	Origin  *Origin               `json:"origin,omitempty"`
+	Group   uint32                `json:"group"`
+	Name    stream.Name           `json:"name"`
+	ID      uint64                `json:"id"` // its incarnation
+	Created int64                 `json:"created"`
+	JSON    bool                  `json:"json,omitempty"`
+	History *stream.OffsetHistory `json:"history,omitempty"`
+	Tail    uint64                `json:"tail"`
+	Digest  []byte                `json:"digest,omitempty"` // of the bytes up to Tail; see stream.Digest.MarshalBinary
+}
+
+// NewStream describes a stream of a group. info is from stream.Snapshot.Info, or from a plan.
+func NewStream(origin *Origin, group uint32, info *stream.Info) Stream {
+	s := Stream{
+		Origin: origin, Group: group, Name: info.Name, ID: info.ID, Created: info.Created, JSON: info.JSON,
+		History: info.History, Tail: info.Tail,
+	}
+	if info.Digest != nil {
+		s.Digest, _ = info.Digest.MarshalBinary() // never fails
+	}
+	return s
+}
+
+// Want is the bytes [From, To) of a stream, which the state has in one cold object. Bytes that a fork inherits are wanted as
+// those of its source. The wants of one stream must be from one state, must not overlap, and belong in one search.
+type Want struct {
+	Stream
+	From   uint64        `json:"from"`
+	To     uint64        `json:"to"`
+	Object coldobject.ID `json:"object"` // where the state has them
+	Offset uint64        `json:"offset"` // of the byte at From, in the object's payload
+}
+
+// Want returns the want for the bytes [from, to), which begin at an offset of an object.
+func (s Stream) Want(from, to uint64, object coldobject.ID, offset uint64) Want {
+	return Want{Stream: s, From: from, To: to, Object: object, Offset: offset}
+}
+
+// Place is a store to search. It may have roots, backups and an identity, or only cold objects.
+type Place struct {
+	Name  string // for reports
+	Store objstore.Store
+	// Own says that the cluster itself has used the store: it is its current or a former store, their old versions, or a
+	// node's directory. Such a place needs no identity.
+	Own bool
+}
+
+// Proof says why found bytes are the wanted ones.
+type Proof string
+
+// The proofs.
+const (
+	// ByLineage means that a checkpoint of the same history has the bytes under the same offsets.
+	ByLineage Proof = "lineage"
+	// ByDigest means that the bytes lead to the stream's digest.
+	ByDigest Proof = "digest"
+	// ByKey means that the object is a copy of the one that the state refers to.
+	ByKey Proof = "key"
+	// ByTerm means that the leadership which wrote the lost object has also written this one.
+	ByTerm Proof = "term"
+)
+
+// Found is a part of a want. It may begin or end inside a record.
+type Found struct {
+	From, To uint64
+	Data     []byte
+	Ends     []uint64 // the positions in (From, To] at which records end, ascending
+	Proof    Proof
+	Place    string // see Place.Name
+	Key      string // of the object that had the bytes
+}
+
+// ReadFunc returns the bytes [from, to) of a stream as the state has them, unflushed ones too. It is asked for at most
+// MaxRead bytes, never for wanted ones, and concurrently. The error wraps objstore.ErrNotFound if some are lost or trimmed.
+type ReadFunc func(ctx context.Context, s *Stream, from, to uint64) ([]byte, error)
+
+// MaxRead bounds a call of a ReadFunc, in bytes.
+const MaxRead = 1 << 20
