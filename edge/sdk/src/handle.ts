@@ -3,6 +3,7 @@ import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import { officialRead } from "./cancel.js";
 import type { Client } from "./client.js";
+import { closureApart, isSse } from "./closure.js";
 import { asError, UnknownOutcomeError, UrsulaError } from "./errors.js";
 import { isJson } from "./media.js";
 import { noBackoff, withRetries } from "./official.js";
@@ -87,14 +88,22 @@ export class Handle extends DurableStream {
     const read: typeof fetch = async (to, init) => {
       const response = await connection.fetch(to, init);
       const type = response.headers.get("Content-Type");
-      if (!type?.includes(eventStream) || new URLSearchParams((to as string).split("?")[1]).get("live") === "sse") return response;
+      if (!type?.includes(eventStream) || isSse(to)) return response;
       storedType = type;
       const plain = new Response(response.status === 204 ? null : response.body, response);
       plain.headers.set("Content-Type", type.replaceAll(eventStream, eventStream.toUpperCase()));
       return plain;
     };
-    const response = await officialRead(read, options?.signal ?? this.#options.signal, (send) =>
+    let piped = false; // subscribers keep getting the closure with the last data
+    const response = await officialRead(closureApart(read, () => piped), options?.signal ?? this.#options.signal, (send) =>
       new DurableStream({ ...this.#options, url: this.url, fetch: withRetries(connection, this.#options.backoffOptions, send), backoffOptions: noBackoff }).stream<T>(options));
+    const piping = <S>(start: () => S) => (): S => {
+      const stream = start();
+      piped = true;
+      return stream;
+    };
+    response.bodyStream = piping(response.bodyStream.bind(response));
+    response.textStream = piping(response.textStream.bind(response));
     return storedType === undefined ? response : Object.assign(response, { contentType: storedType });
   }
 

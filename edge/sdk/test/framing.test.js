@@ -1,7 +1,10 @@
 // The request decides whether a response is SSE. A stream's own content type does not.
+// However the responses divide the data, and however slow the consumer is, a handle delivers all of it.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { bucket, create, fresh } from "./setup.js";
+import { setImmediate as turn } from "node:timers/promises";
+import { Bucket } from "@ursula/sdk";
+import { bucket, create, fresh, json, server, until } from "./setup.js";
 
 const contentType = "text/event-stream";
 const first = 'event: delta\ndata: {"text":"Hello"}\n\n: comment\n\n';
@@ -43,3 +46,109 @@ test("stored events are read to their end", async () => {
   assert.equal(await (await stream.handle().stream({ live: false, offset: "now" })).text(), "");
   assert.equal(new TextDecoder().decode((await stream.bootstrap()).bytes), first + second);
 });
+
+for (const live of ["sse", "long-poll"]) {
+  for (const type of [contentType, "application/octet-stream"]) {
+    test(`a handle by ${live} keeps the closing append of ${type} that it has read ahead`, async () => {
+      const stream = await create(fresh(), type, first);
+      const response = await stream.handle().stream({ live });
+      const start = response.offset;
+      const last = ` é\n\n  ${second}`;
+      await stream.append(last, { contentType: type, close: true });
+      const body = response.bodyStream();
+      await until(() => response.offset !== start);
+      assert.equal(await new Response(body).text(), first + last);
+      assert.ok(response.streamClosed);
+      await response.closed;
+    });
+  }
+}
+
+// Reads a stream of `count` numbers, one in each response, from memory, so that the client is as far ahead as it can get after `idle`.
+async function scripted(live, count, { history = 1, end = { streamClosed: true } } = {}) {
+  const control = (n) => ({ streamNextOffset: String(n + 1), upToDate: n + 1 >= history, ...(n + 1 === count && end) });
+  const served = { count: 0 };
+  const fetch = async (url) => {
+    const query = new URL(url).searchParams;
+    let n = Math.max(0, Number(query.get("offset")));
+    if (n === count) return new Response("gone", { status: 404 });
+    if (query.get("live") === "sse") {
+      const pull = (controller) => {
+        if (n === count) return controller.close();
+        served.count++;
+        controller.enqueue(new TextEncoder().encode(`event: data\ndata:[${n}]\n\nevent: control\ndata:${JSON.stringify(control(n++))}\n\n`));
+      };
+      return new Response(new ReadableStream({ pull }), { headers: { "Content-Type": contentType } });
+    }
+    served.count++;
+    const { streamNextOffset, upToDate, streamClosed } = control(n);
+    const headers = { "Content-Type": json, "Stream-Next-Offset": streamNextOffset, ...(upToDate && { "Stream-Up-To-Date": "true" }), ...(streamClosed && { "Stream-Closed": "true" }) };
+    return new Response(`[${n}]`, { headers });
+  };
+  return { served, response: await new Bucket(server, { fetch }).stream("numbers").handle().stream({ live }) };
+}
+
+async function idle() {
+  for (let i = 0; i < 5; i++) await turn();
+}
+
+const decode = (bytes) => new TextDecoder().decode(bytes);
+
+const iterating = (form, toText) => async (response) => {
+  let seen = "";
+  for await (const chunk of response[form]()) {
+    seen += toText(chunk);
+    await idle();
+  }
+  return seen;
+};
+
+const subscribing = (form, toText) => (response) => new Promise((resolve) => {
+  let seen = "";
+  response[form](async (chunk) => {
+    await idle();
+    seen += toText(chunk);
+    if (chunk.streamClosed) resolve(toText(chunk) ? seen : "the closure came without data");
+  });
+});
+
+const slowConsumers = {
+  bodyStream: iterating("bodyStream", decode),
+  textStream: iterating("textStream", String),
+  jsonStream: iterating("jsonStream", (n) => `[${n}]`),
+  subscribeBytes: subscribing("subscribeBytes", ({ data }) => decode(data)),
+  subscribeText: subscribing("subscribeText", ({ text }) => text),
+  subscribeJson: subscribing("subscribeJson", ({ items }) => items.map((n) => `[${n}]`).join("")),
+};
+const numbers = (count) => Array.from({ length: count }, (_, n) => `[${n}]`).join("");
+
+for (const live of ["sse", "long-poll"]) {
+  for (const [form, consume] of Object.entries(slowConsumers)) {
+    test(`a slow consumer of ${form} by ${live} gets everything`, async () => {
+      for (const [count, history] of [[1, 1], [2, 1], [6, 1], [6, 3], [6, 6]]) {
+        assert.equal(await consume((await scripted(live, count, { history })).response), numbers(count));
+      }
+    });
+  }
+
+  test(`body, text and json by ${live} return the whole history, also if they are called late`, async () => {
+    for (const [form, toText] of [["body", decode], ["text", String], ["json", (items) => items.map((n) => `[${n}]`).join("")]]) {
+      const { response } = await scripted(live, 4, { history: 4 });
+      await idle();
+      assert.equal(toText(await response[form]()), numbers(4));
+    }
+  });
+
+  test(`textStream by ${live} reads a bounded amount ahead`, async () => {
+    const { response, served } = await scripted(live, 1000);
+    const text = response.textStream();
+    await idle();
+    assert.ok(served.count < 20, `${served.count} responses were read`);
+    await text.cancel();
+  });
+
+  test(`textStream by ${live} reports a refusal`, async () => {
+    const { response } = await scripted(live, 3, { end: {} });
+    await Promise.all([slowConsumers.textStream(response), response.closed].map((ended) => assert.rejects(ended, { status: 404 })));
+  });
+}
