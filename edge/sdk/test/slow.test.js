@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { beforeEach, test } from "node:test";
 import { stream as read } from "@durable-streams/client";
 import { Bucket } from "@ursula/sdk";
-import { closeIfAbandoned, closeIfStale, resumable, writeAnswer } from "@ursula/sdk/ai";
+import { chatTransport, closeIfAbandoned, closeIfStale, resumable, writeAnswer } from "@ursula/sdk/ai";
 import { connectYjs } from "@ursula/sdk/yjs";
 import * as Y from "yjs";
 import { tool } from "./documents.js";
@@ -236,6 +236,22 @@ test("short calls close a dead writer's answer, and no live writer's after an ou
       (method) => method === "POST" && during(120) && (during(117) ? refuse() : never()),
     ]) assert.equal(await run(checkedAnswer({ skewMs, seconds: 230, outage })), undefined);
   }
+});
+
+test("a page asks for a dead writer's answer in time for closeIfStale, although the server repeats its position", async (t) => {
+  const asks = [];
+  const control = event("control", { streamNextOffset: "1", upToDate: true });
+  t.mock.method(globalThis, "fetch", async (url) => {
+    const query = new URL(url).searchParams;
+    const pull = async (to) => to.enqueue(new TextEncoder().encode(await sleep(10_000, control)));
+    if (query.has("live")) return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), { headers: sse });
+    const chunks = elapsed() >= 180_000 ? [{ type: "error", errorText: "interrupted", last: true }] : query.get("offset") === "-1" ? [mark(0)] : [];
+    return Response.json(chunks, { headers: { "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true" } });
+  });
+  const fetch = async () => (asks.push(elapsed()), new Response(null, { headers: { Location: "http://127.0.0.1/a" } }));
+  const answer = await run(chatTransport({ fetch, backoff: { onFailedAttempt() {} } }).reconnectToStream({ chatId: "c" }));
+  assert.equal((await run(answer.getReader().read())).value.errorText, "interrupted");
+  assert.deepEqual(asks.map((ms) => Math.round(ms / 6000) * 6), [0, 6, 18, 42, 90, 186]);
 });
 
 test("live tokens are delivered one by one when they arrive", async () => {

@@ -7,10 +7,14 @@ import { withQuery } from "../urls.js";
 import { Scope } from "../wait.js";
 import { markType, type Position, type Stored } from "./format.js";
 
-/** Yields the chunks after an offset, with a `Position` after each batch. It ends with the stream, and throws at the first failure. */
+/** Yields the chunks after an offset, with a `Position` after each batch that changes it. It ends with the stream, and throws at the first failure. */
 async function* read(connection: Connection, url: string, offset: string, signal: AbortSignal): AsyncGenerator<Stored> {
   const path = new URL(url).pathname;
+  let caughtUp = false;
   function* chunksIn({ messages, upToDate, closed, offset: next }: Batch): Generator<Stored> {
+    // The server repeats its position on an idle connection. That must not end a silence, or nobody asks the backend about a dead writer.
+    if (caughtUp && upToDate && !closed && next === offset && messages.length === 0) return;
+    caughtUp = upToDate;
     yield* messages as Stored[];
     offset = next;
     yield { type: markType, position: { path, offset, upToDate, closed } };
