@@ -48,7 +48,8 @@ async function route(request) {
   }
   const [, id, action] = request.url?.match(/^\/api\/chat\/([^/]+)\/(\w+)$/) ?? [];
   if (request.method === "POST" && action === "open") return new StoredChat(user, Id.parse(id)).open();
-  if (request.method === "GET" && action === "stream") return new StoredChat(user, Id.parse(id)).resume(answerId());
+  // The transport asks for the latest answer before a follow-up. It gets none, because `decide` checks the stored message itself.
+  if (request.method === "GET" && action === "stream") return request.headers[answerHeader.toLowerCase()] === undefined ? undefined : new StoredChat(user, Id.parse(id)).resume(answerId());
   throw new Refusal(404, "There is no such route.");
 }
 

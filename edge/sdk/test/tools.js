@@ -55,6 +55,7 @@ export class Backend {
   runs = [];
   steps = 0;
   #latest;
+  #message;
   #posted;
   #pending = new Set();
 
@@ -81,7 +82,8 @@ export class Backend {
   async #answer(request) {
     if (request.method === "GET") return this.stack.resumeAnswer(request, "ann", this.id, this.#latest);
     [this.saved, this.#posted] = [(await request.clone().json()).messages, request.headers.get("Answer-Id")];
-    return this.stack.startAnswer(request, "ann", this.model, this.tools, (_, id) => (this.#latest = id));
+    const set = (_, id, message) => ([this.#latest, this.#message] = [id, message]);
+    return this.stack.startAnswer(request, "ann", this.model, this.tools, set, (...args) => args[2] === this.#message && set(...args));
   }
 
   handle(request) {

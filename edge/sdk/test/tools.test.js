@@ -143,6 +143,71 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  const steps = (...tools) => ({ turns: [tools.map((tool, n) => [{ tool, input: { name: String(n) } }])] });
+
+  test(`AI SDK ${version}: a tab that retries after another gets that one's answer`, async () => {
+    const [backend, first, second] = await asked(steps("guarded", "server", "server"), 2);
+    const { doStream } = backend.model;
+    const broken = [{ type: "text-start", id: "0" }, { type: "text-delta", id: "0", delta: "Cut" }, { type: "error", error: "broken" }];
+    backend.model.doStream = async () => ((backend.model.doStream = doStream), { stream: ReadableStream.from(broken) });
+    await approve(first);
+    await until(() => first.chat.error);
+    await second.chat.resumeStream();
+    for (const { chat } of [first, second]) await chat.sendMessage();
+    const want = await reloaded(backend);
+    assert.deepEqual([want.error, want.serverRuns, want.prompts.length], [undefined, ["0", "2"], 3]);
+    for (const { chat } of [first, second]) assert.deepEqual(backend.outcome(chat, []), want);
+  });
+
+  test(`AI SDK ${version}: a page that stops at any chunk and sends again forks nothing`, async () => {
+    const script = steps("server", "client", "server", "server");
+    const { chunks, outcome: want } = await run(stack, script);
+    // Before its third chunk, the page has no message to continue.
+    const stops = Array.from({ length: chunks - 3 }, (_, n) => n + 3).filter((n) => long || n % 4 === version % 4);
+    const codes = await Promise.all(stops.map(async (shown) => {
+      let count = 0;
+      const backend = new Backend(stack, script);
+      const page = open(backend, { onChunk: () => count++ === shown && void page.chat.stop() });
+      await page.chat.sendMessage(backend.questions[0], named);
+      await until(() => count > shown && page.chat.status === "ready");
+      if (!textOf(page.chat).endsWith("END")) await page.chat.sendMessage();
+      const code = page.chat.error?.code;
+      await page.chat.resumeStream();
+      await ended(page);
+      assert.deepEqual({ shown, ...backend.outcome(page.chat, want.pageRuns) }, { shown, ...want });
+      return code;
+    }));
+    assert.ok(codes.includes("message-outdated"));
+  });
+
+  test(`AI SDK ${version}: a retry gives an interrupted server-side call an error`, async () => {
+    for (const tools of [["server"], ["client", "server"]]) {
+      const backend = new Backend(stack, steps(...tools));
+      backend.tools.server.execute = () => (backend.runs.push("server"), new Promise(() => {}));
+      const page = open(backend);
+      void page.chat.sendMessage(backend.questions[0], named);
+      await until(() => backend.runs.length > 0 && page.chat.lastMessage.parts.some(({ type, state }) => type === "tool-server" && state === "input-available"));
+      await backend.stop();
+      await until(() => page.chat.error);
+      await page.chat.sendMessage();
+      assert.deepEqual([page.chat.error, backend.runs], [undefined, ["server"]]);
+      assert.match(backend.prompts.at(-1), /outcome is unknown/);
+      assert.deepEqual(backend.outcome(page.chat, []), await reloaded(backend));
+    }
+  });
+
+  test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
+    for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
+      const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
+      await next(first.chat, backend);
+      await approve(second);
+      await ended(second);
+      const { chat } = open(backend);
+      await chat.resumeStream();
+      assert.equal(chat.lastMessage.id, first.chat.lastMessage.id);
+    }
+  });
+
   test(`AI SDK ${version}: a tab that loses gets the stored result, or an error for the opposite approval`, async () => {
     for (const tool of ["client", "guarded"]) for (const together of [false, true]) {
       const [backend, ...tabs] = await asked(oneStep(tool), 2, { onToolCall() {} });
@@ -197,15 +262,16 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.equal(backend.prompts.length, 3);
   });
 
-  test(`AI SDK ${version}: a page that stops reading, and then sends a result, is reloaded as it was`, async () => {
+  test(`AI SDK ${version}: a page that stops reading, and then sends a result, loses no call that it has missed`, async () => {
     const backend = new Backend(stack, oneStep("client", "server"));
     const first = open(backend, { options: { onToolCall: () => void first.chat.stop() } });
     await first.chat.sendMessage(backend.questions[0], named);
     await first.chat.stop();
     await first.chat.addToolOutput({ tool: "client", toolCallId: "call-0", output: 1 });
     await ended(first);
+    assert.equal(first.chat.error.code, "message-outdated");
     const second = open(backend);
-    assert.deepEqual(backend.outcome(await second.converse(false), second.runs), backend.outcome(first.chat, []));
+    assert.deepEqual(backend.outcome(await second.converse(false), second.runs), (await run(stack, oneStep("client", "server"))).outcome);
   });
 
   test(`AI SDK ${version}: with a backend that stores no messages, a reload loses no text and runs nothing again`, async () => {

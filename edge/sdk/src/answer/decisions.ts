@@ -23,9 +23,15 @@ export function corrections(own: Message, stored: Message): Fields[] {
   return pairs(own, stored).flatMap(([part, other]) => (hasResult(other) && JSON.stringify(resultOf(part)) !== JSON.stringify(resultOf(other)) ? resultOf(other) : []));
 }
 
+function withInterrupted(own: Message, calls: Fields[]): Message {
+  const unknown = { state: "output-error", output: undefined, preliminary: undefined, errorText: "The tool was interrupted, and its outcome is unknown." };
+  return calls.length === 0 ? own : { ...own, parts: own.parts.map((part) => (calls.includes(part) ? { ...part, ...unknown } : part)) };
+}
+
+/** Returns the message with an error for each call that a failed answer has left without a result. Models refuse such calls. */
+export const withoutOpenCalls = (own: Message): Message => withInterrupted(own, lastCalls(own.parts).filter(({ state }) => state === "input-available"));
+
 /** Returns the message with an error for each call without a result that an earlier follow-up, which continued `earlier`, may have begun. */
 export function withoutUsedApprovals(own: Message, earlier: Message): Message {
-  const used = new Set(pairs(own, earlier).flatMap(([part, other]) => (approved(other) && !hasResult(part) ? [part] : [])));
-  const unknown = { state: "output-error", output: undefined, preliminary: undefined, errorText: "The tool was interrupted, and its outcome is unknown." };
-  return used.size === 0 ? own : { ...own, parts: own.parts.map((part) => (used.has(part) ? { ...part, ...unknown } : part)) };
+  return withInterrupted(own, pairs(own, earlier).flatMap(([part, other]) => (approved(other) && !hasResult(part) ? [part] : [])));
 }

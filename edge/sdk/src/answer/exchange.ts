@@ -2,12 +2,13 @@ import { hasStatus } from "../errors.js";
 import { Scope } from "../wait.js";
 import { Answer } from "./answer.js";
 import { Chain, type Entry } from "./chain.js";
-import { checkApprovals, withoutUsedApprovals } from "./decisions.js";
-import { attemptOf, Calls, followUpId, maxAttempts, repeats } from "./followup.js";
+import { checkApprovals, withoutOpenCalls, withoutUsedApprovals } from "./decisions.js";
+import { attemptOf, Calls, earlierKeys, followUpId, maxAttempts, repeats } from "./followup.js";
 import { type Chunk, heartbeatMs, type Message } from "./format.js";
 import { merge } from "./merge.js";
 import { asContinued } from "./message.js";
 import { Pacer } from "./pacer.js";
+import { canJoin, checkIsCurrent, hasFailed } from "./progress.js";
 import { type Lookup, Reader, type Reconnect, type ResumeOptions } from "./reader.js";
 import { isLasting, refusalIn } from "./refusal.js";
 import { answerOf, type ChatRequest, isEarlier, withAnswer } from "./request.js";
@@ -71,7 +72,7 @@ export class Exchange<R extends ChatRequest> {
     return this.#deliver(async () => {
       const message = continuedBy(this.request);
       const named = used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
-      const [chosen, sent] = (message && (await this.#choose(message, named, recent.started))) ?? [named ?? randomId(), message];
+      const [chosen, sent] = message ? await this.#choose(message, named, recent.started) : [named ?? randomId(), message];
       if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
       const old = named !== null && replaces(this.request) ? await this.#find(named, "once", isLasting) : undefined;
       old?.close();
@@ -85,14 +86,17 @@ export class Exchange<R extends ChatRequest> {
     });
   }
 
-  /** Returns the ID for a follow-up, or the answer that it would repeat, and the message to post. A message without tool calls has neither. */
-  async #choose(message: Message, named: string | null, started?: string): Promise<[string | Answer, Message] | undefined> {
+  /**
+   * Returns the ID for a follow-up, or the answer that it would repeat, and the message to post.
+   * A follow-up only ever succeeds the message's newest answer, once that has ended and the page has all of it.
+   */
+  async #choose(message: Message, named: string | null, started?: string): Promise<[string | Answer, Message]> {
     const keyOf = (of: Message): string | undefined => new Calls(this.request.chatId, of).key;
     const key = keyOf(message);
-    if (key === undefined) return undefined;
-    let sent = message;
+    let [sent, free] = [message, key === undefined ? named : null];
+    let newest: Answer | undefined;
     // The AI SDK repeats the headers of the previous request, so the application's ID counts only if it is new.
-    for (let attempt = named === null ? 0 : -1; attempt < maxAttempts; attempt++) {
+    for (let attempt = named === null ? 0 : -1; key !== undefined && attempt < maxAttempts; attempt++) {
       const id = attempt < 0 && named !== null ? named : followUpId(key, attempt);
       const taken = attempt >= 0 && attempt <= (attemptOf(started, key) ?? -1);
       const found = await this.#find(id, attempt < 0 || taken ? "retried" : "once", isLasting);
@@ -100,21 +104,49 @@ export class Exchange<R extends ChatRequest> {
         sent = withoutUsedApprovals(sent, sent);
         continue;
       }
-      if (found && found.id === undefined && !found.end) found.close(); // it has no writer yet
-      if (!found || (found.id === undefined && !found.end)) return [id, sent];
-      if (attempt >= 0 || (found.continues && keyOf(found.continues) === key)) {
-        if (found.continues) checkApprovals(message, found.continues);
-        if (repeats(message, found)) return [found, sent];
-        // An answer without a first chunk has started no tool.
-        if (found.id !== undefined) sent = withoutUsedApprovals(sent, found.continues ?? sent);
+      if (!found || (found.id === undefined && !found.end)) {
+        found?.close(); // it has no writer yet
+        free = id;
+        break;
       }
-      found.close();
+      // An answer without a first chunk has started no tool.
+      if (found.id === undefined || (attempt < 0 && !(found.continues && keyOf(found.continues) === key))) {
+        found.close();
+        continue;
+      }
+      newest?.close();
+      newest = found;
+      if (found.continues) checkApprovals(message, found.continues);
+      if (hasFailed(found)) await found.until(() => false); // the page gets an error before the stream is closed
+      if (found.continues ? canJoin(message, found) : repeats(message, found)) return [found, sent];
+      sent = withoutUsedApprovals(sent, found.continues ?? sent);
     }
-    return [randomId(), sent];
+    newest ??= await this.#origin(message);
+    if (newest?.continues !== undefined) await checkIsCurrent(message, newest);
+    newest?.close();
+    return [free ?? randomId(), newest && hasFailed(newest) ? withoutOpenCalls(sent) : sent];
+  }
+
+  /** Returns the newest answer of a message whose latest calls have no follow-up. The first answer has no derived ID, so it is found only as the chat's latest. */
+  async #origin(message: Message): Promise<Answer | undefined> {
+    for (const key of earlierKeys(this.request.chatId, message)) {
+      let newest: Answer | undefined;
+      for (let attempt = 0; attempt < maxAttempts; attempt++) {
+        const found = await this.#find(followUpId(key, attempt), "once", isLasting);
+        if (!found) break;
+        (found.id === undefined ? found : newest)?.close();
+        if (found.id !== undefined) newest = found;
+      }
+      if (newest) return newest;
+    }
+    const latest = await this.#find(null, "once", isLasting);
+    if ((latest?.continues?.id ?? latest?.chunks.find(({ type }) => type === "start")?.messageId) === message.id) return latest;
+    latest?.close();
+    return undefined;
   }
 
   /** Returns an answer with what is stored of it, if it exists. `absent` tells which errors mean that it does not. */
-  async #find(id: string, lookup: Lookup, absent: (error: unknown) => boolean): Promise<Answer | undefined> {
+  async #find(id: string | null, lookup: Lookup, absent: (error: unknown) => boolean): Promise<Answer | undefined> {
     const reader = this.#reader(id, lookup);
     try {
       if (!(await reader.open())) return undefined;
@@ -130,7 +162,7 @@ export class Exchange<R extends ChatRequest> {
   }
 
   #reader(id: string | null, lookup?: Lookup): Reader {
-    return new Reader(this.reconnect, { ...(id === null ? this.request : withAnswer(this.request, id)), abortSignal: this.#scope.signal }, this.options, lookup);
+    return new Reader(this.reconnect, { ...withAnswer(this.request, id), abortSignal: this.#scope.signal }, this.options, lookup);
   }
 
   #chain(answer: Answer, entry: Entry, message?: Message, sent?: Message): Chain {

@@ -42,6 +42,17 @@ export class Calls {
   }
 }
 
+/** Returns the keys that a message had before its present one, the latest first. */
+export function earlierKeys(chatId: string, { parts, ...message }: Message): string[] {
+  const calls = new Calls(chatId, { ...message, parts: [] });
+  const keys = new Set<string>();
+  for (const part of parts) {
+    calls.add(part);
+    if (part.toolCallId !== undefined && calls.key !== undefined) keys.add(calls.key);
+  }
+  return [...keys].reverse().slice(1);
+}
+
 /** A follow-up that is retried or continued has the same key, and the next number. */
 export const followUpId = (key: string, attempt: number): string => (attempt === 0 ? key : `${key}-${String(attempt)}`);
 
@@ -52,8 +63,8 @@ export function attemptOf(id: string | undefined, key: string): number | undefin
 
 const isContent = ({ type }: Fields): boolean => !/^(start|finish|error$|abort$|message-metadata$|data-)/.test(type);
 
-/** Reports whether sending a message would repeat a follow-up with its key. If not, the page has seen that one, or there is nothing to see. */
-export function repeats({ parts }: Message, { chunks, continues, end }: Answer): boolean {
+/** Guesses whether sending a message would repeat a follow-up that was stored without its message. If not, the page has seen that one, or there is nothing to see. */
+export function repeats({ parts }: Message, { chunks, end }: Answer): boolean {
   const firstStep = chunks.findIndex(({ type }) => type === "start-step" || type.startsWith("tool-input-"));
   const results = new Set(chunks.slice(0, firstStep < 0 ? undefined : firstStep).filter(isResult).map(({ toolCallId }) => toolCallId));
   const upToCalls = parts.slice(0, parts.map(({ toolCallId }) => toolCallId !== undefined).lastIndexOf(true) + 1);
@@ -62,5 +73,5 @@ export function repeats({ parts }: Message, { chunks, continues, end }: Answer):
   if (calls.some((call) => hasResult(call) && results.has(call.toolCallId)) || (end && !chunks.some(isContent))) return false;
   const later = parts.slice(upToCalls.length).map(({ type }) => type === "step-start");
   if (parts.some(({ type }) => type === "step-start")) return !later.includes(true) || later.slice(later.indexOf(true)).every(Boolean);
-  return parts.length <= (continues?.parts.length ?? 0);
+  return parts.length === 0;
 }

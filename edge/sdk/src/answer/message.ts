@@ -1,5 +1,5 @@
 // The AI SDK's UI message, and the chunks that make a page build a given one without running its tools.
-import { type Chunk, type Fields, markType, type Message } from "./format.js";
+import { type Fields, markType, type Message } from "./format.js";
 
 /** Returns the message if a follow-up can continue it. */
 export function asContinued(message: { role: string } | undefined): Message | undefined {

@@ -18,9 +18,10 @@ export const isEarlier = (request: ChatRequest): boolean => (request as { metada
 /** The header's value, in any spelling of its name. */
 export const answerOf = (request: ChatRequest): string | null => new Headers(request.headers).get(answerHeader);
 
-export function withAnswer<R extends ChatRequest>(request: R, answer: string): R {
+/** With null, the request asks for the chat's latest answer. */
+export function withAnswer<R extends ChatRequest>(request: R, answer: string | null): R {
   if (answerOf(request) === answer) return request;
   const others = new Headers(request.headers);
   others.delete(answerHeader);
-  return { ...request, headers: { ...Object.fromEntries(others), [answerHeader]: answer } };
+  return { ...request, headers: { ...Object.fromEntries(others), ...(answer === null ? {} : { [answerHeader]: answer }) } };
 }
