@@ -79,6 +79,9 @@ func Start(o Options) *Monitor {
 	}
 	audited := n.Audit
 	audited.Every, audited.Log = min(max(n.Interval, minAuditPause), maxAuditPause), o.Log
+	if s.Peers != nil && !s.Location().Shared() {
+		audited.Own = s.Monitor
+	}
 	if audited.Roots != nil {
 		m.lag = &storeLag{replicas: n.Replicas, leaders: n.Leaders, store: s, limit: max(lagIntervals*n.Interval, minLagLimit), status: o.Status}
 	}

@@ -259,15 +259,6 @@ func (c *ReadStats) index(err error) {
 	c.Indexes.Add(1)
 }
 
-// Damage identifies a cold object that is damaged or missing. For a damaged object, it also says which part could not
-// be read.
-type Damage struct {
-	Key    string `json:"key"`
-	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
-	Offset uint64 `json:"offset,omitempty"` // otherwise, the range that was read
-	Length uint64 `json:"length,omitempty"`
-}
-
 // maxDamage limits the number of Damage values that a Reader keeps between calls of TakeDamage.
 const maxDamage = 64
 

@@ -270,6 +270,12 @@ func (c *coldGroup) Backups() (notes []cold.BackupNote) {
 	return notes
 }
 
+// Damage implements cold.Sweepable.
+func (c *coldGroup) Damage() (notes []cold.DamageNote) {
+	c.g.View(func(m *stream.Machine) { notes = cold.DamageIn(c.g.ID, m) })
+	return notes
+}
+
 // NoteBackup implements cold.Publishable.
 func (c *coldGroup) NoteBackup(ctx context.Context, n cold.BackupNote) error {
 	entry := n.Entry()

@@ -31,7 +31,8 @@ type Cold struct {
 	Admission *fence.Admission // nil without a manifest, which admits everything
 	Backups   *backup.Manager  // nil without a manifest
 	Groups    fence.Groups
-	Audit     audit.Options // the caller adds Every and Log
+	Audit     audit.Options // the caller adds Every, Log, Self and Own
+	AllGroups audit.Cluster // for audit.List
 }
 
 // objectStore connects the node's groups to the packages below core/cold.
@@ -87,7 +88,11 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	}
 	s.flusher = cold.NewFlusher(flushing)
 	s.Groups = s
-	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp}
+	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp, Notes: s}
+	if o.Cluster != nil {
+		s.Audit.Peers = o.Cluster.Peers
+	}
+	s.AllGroups = s
 	return nil
 }
 
@@ -293,14 +298,29 @@ func (s *objectStore) Objects(group uint32) (ids []coldobject.ID) {
 	return ids
 }
 
-// Refers implements audit.Groups. After a split, other groups than its owner may need an object.
-func (s *objectStore) Refers(id coldobject.ID) (refers bool) {
+// Refers implements audit.Groups.
+func (s *objectStore) Refers(id coldobject.ID) bool { return len(s.Referring(id)) > 0 }
+
+// Referring implements audit.Notes. After a split, other groups than its owner may need an object.
+func (s *objectStore) Referring(id coldobject.ID) (groups []uint32) {
 	for _, g := range s.groups.All() {
-		if !refers && g.ID >= id.Group {
-			g.View(func(m *stream.Machine) { refers = m.Refers(id.In(g.ID)) })
+		if g.ID >= id.Group {
+			g.View(func(m *stream.Machine) {
+				if m.Refers(id.In(g.ID)) {
+					groups = append(groups, g.ID)
+				}
+			})
 		}
 	}
-	return refers
+	return groups
+}
+
+// Damage implements audit.Notes.
+func (s *objectStore) Damage() (notes []cold.DamageNote) {
+	for _, c := range s.all() {
+		notes = append(notes, c.Damage()...)
+	}
+	return notes
 }
 
 // TakeDamage implements audit.Groups.

@@ -103,9 +103,11 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 		Catalog: node.Catalog{Groups: groups}, CatchUp: node.Catalog{Groups: groups}.CatchUp, Leads: groups.Leads, Groups: n.Groups,
 		Identity: parts.Identity.Read, Lineage: parts.Groups.Lineage, KeepsBackup: parts.Backups.Keeps,
 	})
+	audited := parts.Audit
+	audited.Self = s.config.Cluster.NodeID
 	s.startMonitor(&health.Node{
 		Replicas: n.Host(), Leaders: groups, Directory: n.Directory(), Health: s.watchdog.Health,
-		Audit: parts.Audit, Interval: s.config.Cold.Interval,
+		Audit: audited, Interval: s.config.Cold.Interval,
 	}, status)
 	scrubs := scrub.Start(scrub.Options{Self: s.config.Cluster.NodeID, Scrubber: node.NewScrubber(n), Groups: n.Groups, Stores: s.stores, Cluster: peers})
 	s.onStop(stopScrub, scrubs.Close)

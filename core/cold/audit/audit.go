@@ -1,10 +1,13 @@
-// Package audit keeps a list of the cold objects and roots (checkpoint descriptions, see manifest.Root) that a node
+// Package audit keeps the list of damage: the cold objects and roots (checkpoint descriptions, see manifest.Root) that a node
 // needs but that are missing or damaged in the object store. It never writes to the store.
 //
 // When a read, a compaction or a backup cannot read an object, that object becomes a suspect. The auditor checks each
 // suspect. If a group needs the object and two checks in a row fail, the suspect becomes a finding (a confirmed loss).
 // One check is not enough, because a lagging replica may still reference an object that was rightly deleted. A finding
 // stays until the object is readable again or no longer needed.
+//
+// Each finding is also recorded in the state of the groups that need the object (cold.DamageNote), where their leaders
+// and List read it. Finders call Auditor.Report.
 //
 // The auditor also spot-checks the groups that the node leads. Each spot check reads one group's root and two of the
 // group's objects.
@@ -13,7 +16,6 @@ package audit
 import (
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -51,7 +53,7 @@ type Groups interface {
 	TakeDamage() []cold.Damage
 }
 
-// Options configure an audit. All fields except Roots, CatchUp and Lost are required.
+// Options configure an audit. Groups, Objects, Every and Log are required.
 type Options struct {
 	Groups  Groups
 	Objects objstore.Store       // the store that reads use
@@ -62,6 +64,11 @@ type Options struct {
 	CatchUp func(ctx context.Context, key string) error
 	// Lost is called after each check with the cold objects that are confirmed to be lost. It must not block.
 	Lost func(map[coldobject.ID]bool)
+
+	Notes Notes           // without it, findings stay on this node
+	Self  string          // this member's id
+	Peers func() []string // the other members; nil on a standalone node
+	Own   objstore.Store  // this member's copies, if each member keeps its own
 }
 
 // Auditor tracks the objects and roots that are suspected or confirmed to be missing or damaged. The zero value is
@@ -80,7 +87,7 @@ type suspect struct {
 }
 
 // NotFound notifies the auditor that a read did not find a key. It ignores keys that are not those of cold objects.
-func (a *Auditor) NotFound(key string) { a.suspect(cold.Damage{Key: key}) }
+func (a *Auditor) NotFound(key string) { a.Report(cold.Damage{Key: key}) }
 
 // Conflict notifies the auditor that a conditional write of the given key failed with a conflict. If the key is that of
 // a group's root, the auditor will check that root, because the conflict may mean that it was deleted or overwritten.
@@ -93,13 +100,16 @@ func (a *Auditor) Conflict(key string) {
 	}
 }
 
-func (a *Auditor) suspect(d cold.Damage) {
+// Report notifies the auditor of damage to an object with stream bytes or tables, or to this member's copy of one. The
+// auditor repeats the read before it lists the damage, and removes the entry by itself. Report does not block.
+func (a *Auditor) Report(d cold.Damage) {
 	if _, ok := coldobject.ParseAnyKey(d.Key); !ok {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	_, suspected := a.suspects[d.Key]
+	s, suspected := a.suspects[d.Key]
+	suspected = suspected && (d.Missing() || !s.Missing()) // a check for absence would not find damage
 	if _, found := a.objects[d.Key]; !found && !suspected && len(a.suspects) < maxSuspects {
 		set(&a.suspects, d.Key, suspect{Damage: d})
 	}
@@ -142,8 +152,11 @@ func (a *Auditor) Run(ctx context.Context, o Options) {
 			return
 		case <-often.C:
 			c.checkSuspects(ctx)
+			c.publish(ctx)
 		case <-rarely.C:
+			notes := c.adopt()
 			c.recheckObjects(ctx)
+			c.retract(ctx, notes)
 			c.checkRoots(ctx)
 		}
 		if o.Lost != nil {
@@ -173,22 +186,27 @@ func set[K comparable, V any](m *map[K]V, key K, value V) {
 // checkTimeout bounds the check of one object or root.
 const checkTimeout = 10 * time.Second
 
+// searchTimeout bounds a check that may have to read all of an object.
+const searchTimeout = time.Minute
+
 // checker holds the state of Run's goroutine.
 type checker struct {
 	*Auditor
 	Options
 	turn int // round-robin counter that selects the next group to spot-check
+
+	proven map[string]cold.Damage // findings that the list may still lack
 }
 
 func (c *checker) checkSuspects(ctx context.Context) {
 	for _, d := range c.Groups.TakeDamage() {
-		c.suspect(d)
+		c.Report(d)
 	}
 	c.mu.Lock()
 	suspects := slices.Collect(maps.Values(c.suspects))
 	c.mu.Unlock()
 	for _, s := range suspects[:min(len(suspects), batch)] {
-		lost, _ := c.lost(ctx, s.Damage) // an error drops the suspect; the next failed read reports it again
+		lost, _ := c.lost(ctx, &s.Damage) // an error drops the suspect; the next failed read reports it again
 		c.mu.Lock()
 		delete(c.suspects, s.Key)
 		switch {
@@ -196,6 +214,7 @@ func (c *checker) checkSuspects(ctx context.Context) {
 			c.suspects[s.Key] = suspect{s.Damage, true}
 		case lost && len(c.objects) < maxFindings:
 			set(&c.objects, s.Key, s.Damage)
+			set(&c.proven, s.Key, s.Damage)
 		}
 		c.mu.Unlock()
 		if lost && s.failed {
@@ -217,34 +236,42 @@ func (c *checker) recheckObjects(ctx context.Context) {
 		if id, _ := coldobject.ParseKey(d.Key); requests >= batch && c.Groups.Refers(id) {
 			continue
 		}
-		lost, err := c.lost(ctx, d)
+		lost, err := c.lost(ctx, &d)
 		if err != nil {
 			return
 		}
 		if lost {
 			requests++
+			set(&c.proven, d.Key, d)
 			continue
 		}
 		c.mu.Lock()
 		delete(c.objects, d.Key)
+		delete(c.proven, d.Key)
 		c.mu.Unlock()
 		c.Log.Info("a lost cold object is readable again or no longer needed", "object", d.Key)
 	}
 }
 
-// lost reports whether an object is needed and is damaged or missing. An error means that the check was inconclusive.
-func (c *checker) lost(ctx context.Context, d cold.Damage) (bool, error) {
-	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
+// lost reports whether an object is needed and is damaged or missing. If so, it sets d to the damage as it is now. An error
+// means that the check was inconclusive.
+func (c *checker) lost(ctx context.Context, d *cold.Damage) (bool, error) {
+	timeout := checkTimeout
+	if d.Anywhere {
+		timeout = searchTimeout
+	}
+	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), timeout)
 	defer cancel()
 	id, _ := coldobject.ParseAnyKey(d.Key)
 	if needed, err := c.needed(ctx, id, d.Key); !needed {
 		return false, err
 	}
-	err := c.read(ctx, id, d)
-	if damage := new(coldobject.CorruptionError); errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
-		return c.stillNeeded(ctx, id, d.Key)
+	now, err := c.read(ctx, *d)
+	if !cold.IsLost(err) {
+		return false, err
 	}
-	return false, err
+	*d = now
+	return c.stillNeeded(ctx, id, d.Key)
 }
 
 // stillNeeded calls c.needed again after the replicas have caught up.
@@ -275,24 +302,15 @@ func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (boo
 	return err == nil && slices.Contains(root.Keys(), key), err
 }
 
-// read repeats the read that found the damage d. It reads the object's index or a byte range, whichever d specifies. If
-// d specifies neither, it reads the object's first byte. The context must bypass caches (see objstore.ReadOnce).
-func (c *checker) read(ctx context.Context, id coldobject.ID, d cold.Damage) error {
-	source := objstore.Source{Store: c.Options.Objects, Key: d.Key}
-	switch {
-	case d.Index:
-		object, err := source.Store.Stat(ctx, d.Key)
-		if err == nil {
-			_, err = coldobject.ReadIndex(ctx, source, id, object.Size)
+// read repeats the read that found damage; see cold.Damage.Check. A damaged copy of this member counts even if another
+// member can serve the read. An absent one does not, since members fetch their copies in the background.
+func (c *checker) read(ctx context.Context, d cold.Damage) (cold.Damage, error) {
+	if c.Own != nil && !d.Missing() {
+		if now, err := d.Check(ctx, c.Own); !errors.Is(err, objstore.ErrNotFound) {
+			return now, err
 		}
-		return err
-	case d.Length > 0:
-		length := min(d.Length, coldobject.MaxRead)
-		_, err := coldobject.Read(ctx, source, id, d.Offset, length, make([]byte, coldobject.Space(d.Offset, length)))
-		return err
 	}
-	_, err := source.Store.Get(ctx, d.Key, make([]byte, 1), 0)
-	return err
+	return d.Check(ctx, c.Options.Objects)
 }
 
 // checkRoots looks for missing or damaged roots among the groups that this node leads. Each call spot-checks one group,
@@ -373,7 +391,7 @@ func (c *checker) sample(ctx context.Context, root *manifest.Root) {
 	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
 	defer cancel()
 	for _, key := range slices.Compact(keys) {
-		if err := c.read(ctx, coldobject.ID{}, cold.Damage{Key: key}); errors.Is(err, objstore.ErrNotFound) || err == io.EOF {
+		if _, err := c.read(ctx, cold.Damage{Key: key}); errors.Is(err, objstore.ErrNotFound) {
 			c.NotFound(key)
 		}
 	}

@@ -1,0 +1,133 @@
+package cold
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// Damage identifies a cold object that is damaged or missing. For a damaged object, it also says which part could not
+// be read.
+type Damage struct {
+	Key    string `json:"key"`
+	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
+	Offset uint64 `json:"offset,omitempty"` // otherwise, the range that was read
+	Length uint64 `json:"length,omitempty"`
+	// Anywhere is set by a finder that does not know the part. Check finds it.
+	Anywhere bool `json:"anywhere,omitempty"`
+}
+
+// Missing reports whether the object was absent, rather than damaged.
+func (d Damage) Missing() bool { return d == Damage{Key: d.Key} }
+
+// checkStep is how many bytes Check reads at a time while it looks for the damaged part.
+const checkStep = 1 << 20
+
+// Check repeats the read that found the damage, bypassing caches. It returns the damage as it is now, and the error of
+// that read: nil if it works again, and one that IsLost accepts if it proves the damage.
+func (d Damage) Check(ctx context.Context, store objstore.Store) (Damage, error) {
+	now, err := d.read(objstore.ReadOnce(ctx), objstore.Source{Store: store, Key: d.Key})
+	if d.Anywhere && errors.Is(err, objstore.ErrNotFound) {
+		now = Damage{Key: d.Key}
+	}
+	return now, err
+}
+
+func (d Damage) read(ctx context.Context, source objstore.Source) (Damage, error) {
+	id, _ := coldobject.ParseAnyKey(d.Key)
+	if d.Missing() {
+		_, err := source.Store.Get(ctx, d.Key, make([]byte, 1), 0)
+		if err == io.EOF {
+			err = fmt.Errorf("%w: %s is empty", objstore.ErrNotFound, d.Key)
+		}
+		return d, err
+	}
+	if !d.Index && !d.Anywhere {
+		length := min(d.Length, coldobject.MaxRead)
+		_, err := coldobject.Read(ctx, source, id, d.Offset, length, make([]byte, coldobject.Space(d.Offset, length)))
+		return d, err
+	}
+	object, err := source.Store.Stat(ctx, d.Key)
+	if err != nil {
+		return d, err
+	}
+	index, err := coldobject.ReadIndex(ctx, source, id, object.Size)
+	if err != nil || d.Index {
+		return Damage{Key: d.Key, Index: true}, err
+	}
+	var size uint64
+	for _, e := range index.Entries() {
+		size = max(size, e.Offset+e.To-e.From)
+	}
+	for at := uint64(0); at < size; at += checkStep {
+		part := Damage{Key: d.Key, Offset: at, Length: min(size-at, checkStep)}
+		if _, err := part.read(ctx, source); err != nil {
+			return part, err
+		}
+	}
+	return d, nil
+}
+
+const (
+	// DamageNotes is the key prefix of the metadata entries that form the list of damage.
+	DamageNotes = "damage/"
+	// MaxDamageNotes limits a group's part of the list. A group whose part is full may have further damage.
+	MaxDamageNotes = 1024
+)
+
+// DamageNote is an entry in the list of damage: proof that an object which a group needs cannot be read. The list is
+// in the groups' replicated state, so it reaches every leader. Package audit writes it.
+type DamageNote struct {
+	Damage
+	// Member is set if each member keeps its own copies. The note then says only that this member has no good one.
+	Member string `json:"member,omitempty"`
+
+	Group   uint32 `json:"-"` // whose state has the note
+	Version uint64 `json:"-"` // of the metadata entry; 0 for a new one
+}
+
+// EntryKey returns the key of the note's metadata entry.
+func (n DamageNote) EntryKey() string { return DamageNotes + n.Key + " " + n.Member }
+
+// Add returns the command that adds the note to its group. It fails if the group has the note.
+func (n DamageNote) Add() *stream.Command {
+	value, err := json.Marshal(n)
+	if err != nil {
+		panic("cold: a note has strings and numbers only: " + err.Error())
+	}
+	return n.set(value)
+}
+
+// Remove returns the command that removes the note. It fails if the note has changed since it was read.
+func (n DamageNote) Remove() *stream.Command { return n.set(nil) }
+
+func (n DamageNote) set(value []byte) *stream.Command {
+	return &stream.Command{Op: stream.OpMetadata, Metadata: &stream.MetadataBatch{
+		Checks: []stream.MetadataCheck{{Key: n.EntryKey(), Version: n.Version}},
+		Sets:   []stream.MetadataSet{{Key: n.EntryKey(), Value: value}},
+	}}
+}
+
+// ReadDamageNote decodes the value of a group's metadata entry.
+func ReadDamageNote(group uint32, value []byte, version uint64) (DamageNote, error) {
+	n := DamageNote{Group: group, Version: version}
+	err := json.Unmarshal(value, &n)
+	return n, err
+}
+
+// DamageIn returns a group's part of the list of damage, sorted by key. It skips notes that it cannot decode.
+func DamageIn(group uint32, m *stream.Machine) (notes []DamageNote) {
+	m.EachMetadata(DamageNotes, func(_ string, value []byte, version uint64) bool {
+		if n, err := ReadDamageNote(group, value, version); err == nil {
+			notes = append(notes, n)
+		}
+		return true
+	})
+	return notes
+}
