@@ -10,35 +10,11 @@ package search
 
 import (
 	"context"
-	"encoding/json"
 
 	"ursula/core/cold/coldobject"
-	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
-
-// Origin identifies the history of a group's state.
-type Origin struct {
-	Store  string `json:"store,omitempty"`  // see manifest.StoreIdentity; "" if unknown
-	Parent string `json:"parent,omitempty"` // likewise
-	// Lineage must cover the state from which a Want is made. It may be read later, but not earlier.
-	Lineage manifest.Lineage `json:"lineage,omitempty"`
-	// Ancestors are the lineages of the states that restores have continued, newest first.
-	Ancestors []manifest.Lineage `json:"ancestors,omitempty"`
-}
-
-// AncestorsKey is the metadata entry in which a restore records Origin.Ancestors of a group, as JSON.
-const AncestorsKey = "cluster/ancestors"
-
-// NewOrigin returns the origin of a group's state. ancestors is the value of its entry AncestorsKey, or nil.
-func NewOrigin(id manifest.StoreIdentity, lineage manifest.Lineage, ancestors []byte) *Origin {
-	o := &Origin{Store: id.Store, Parent: id.Parent, Lineage: lineage}
-	if json.Unmarshal(ancestors, &o.Ancestors) != nil {
-		o.Ancestors = nil // which only proves less
-	}
-	return o
-}
 
 // Stream is what a state knows of a stream. It may be a hidden or an internal one.
 type Stream struct {
@@ -82,6 +58,7 @@ func (s Stream) Want(from, to uint64, object coldobject.ID, offset uint64) Want 
 }
 
 // Place is a store to search. It may have roots, backups and an identity, or only cold objects.
+// If its List yields errors.ErrUnsupported, only the objects that a state or a checkpoint names are read.
 type Place struct {
 	Name  string // for reports
 	Store objstore.Store

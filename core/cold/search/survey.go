@@ -1,0 +1,199 @@
+package search
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// survey is what a place has, apart from the contents of its objects.
+type survey struct {
+	Place
+	number      int
+	id          manifest.StoreIdentity // zero if there is none
+	objects     []listed               // sorted
+	unlisted    bool                   // the store cannot list
+	checkpoints []*checkpoint
+	leaders     map[leadership][]string // the IDs of the spans that its checkpoints name
+	reader      *coldobject.Reader
+}
+
+// listed is an object with its stored size.
+type listed struct {
+	id   coldobject.ID
+	size int64
+}
+
+// checkpoint is a root or a part of a backup, as it was when the checkpoint was written, and without its State.
+type checkpoint = manifest.Root
+
+// isAbsence reports whether an error proves that a place lacks something.
+func isAbsence(err error) bool {
+	_, corrupt := errors.AsType[*coldobject.CorruptionError](err)
+	return corrupt || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrTooLarge)
+}
+
+// takeSurvey lists a place, and reads its identity, roots and backups.
+func takeSurvey(ctx context.Context, number int, place Place) (*survey, error) {
+	s := &survey{Place: place, number: number, leaders: make(map[leadership][]string), reader: coldobject.NewReader()}
+	documents, err := s.list(ctx)
+	if err == nil {
+		err = inOrder(ctx, len(documents), func(i int) int64 { return documents[i].Size },
+			func(ctx context.Context, i int) (*manifest.Root, error) { return s.readRoot(ctx, documents[i].Key) }, s.addRoot)
+	}
+	if err == nil {
+		if s.id, err = manifest.ReadIdentity(ctx, conditional(s.Store)); isAbsence(err) {
+			s.id, err = manifest.StoreIdentity{}, nil
+		}
+	}
+	return s, s.wrap(err)
+}
+
+func (s *survey) wrap(err error) error {
+	if err != nil {
+		return fmt.Errorf("search %s: %w", s.Name, err)
+	}
+	return nil
+}
+
+// list notes the cold objects, and returns the roots and the parts of backups.
+func (s *survey) list(ctx context.Context) (documents []objstore.Object, _ error) {
+	for _, prefix := range []string{"g", manifest.BackupsPrefix} {
+		for object, err := range s.Store.List(objstore.ListAll(ctx), prefix) {
+			if errors.Is(err, errors.ErrUnsupported) {
+				s.unlisted = true
+				return nil, nil
+			} else if err != nil {
+				return nil, err
+			}
+			if id, ok := coldobject.ParseKey(object.Key); ok {
+				s.objects = append(s.objects, listed{id, object.Size})
+			} else if _, root := manifest.ParseRootKey(object.Key); root || manifest.IsBackupKey(object.Key) {
+				documents = append(documents, object)
+			}
+		}
+	}
+	slices.SortFunc(s.objects, func(a, b listed) int { return compareIDs(a.id, b.id) })
+	return documents, nil
+}
+
+func compareIDs(a, b coldobject.ID) int {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Object, b.Object))
+}
+
+// readRoot returns nil for a document that is damaged or gone.
+func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root, err error) {
+	if group, ok := manifest.ParseRootKey(key); ok {
+		root, err = manifest.ReadRoot(ctx, conditional(s.Store), group)
+	} else {
+		backup, group, _ := manifest.ParseBackupKey(key)
+		var part *manifest.BackupPart
+		if part, err = manifest.ReadBackup(ctx, conditional(s.Store), backup, group); err == nil {
+			root = &part.Root
+		}
+	}
+	if isAbsence(err) {
+		return nil, nil
+	}
+	return root, err
+}
+
+func (s *survey) addRoot(_ int, root *manifest.Root) error {
+	if root == nil {
+		return nil
+	}
+	root.State = nil
+	c := root.AsCheckpointed()
+	for _, span := range slices.Concat(root.Lineage, c.Lineage) {
+		if of := (leadership{root.Group, span.Term}); span.ID != "" && !slices.Contains(s.leaders[of], span.ID) {
+			s.leaders[of] = append(s.leaders[of], span.ID)
+		}
+	}
+	s.checkpoints = append(s.checkpoints, c)
+	return nil
+}
+
+// size returns the stored size of an object, or 0 if the place lacks it.
+func (s *survey) size(ctx context.Context, id coldobject.ID) (int64, error) {
+	if s.unlisted {
+		object, err := s.Store.Stat(ctx, id.Key())
+		if isAbsence(err) {
+			return 0, nil
+		}
+		return object.Size, s.wrap(err)
+	}
+	if i, ok := slices.BinarySearchFunc(s.objects, id, func(l listed, id coldobject.ID) int { return compareIDs(l.id, id) }); ok {
+		return s.objects[i].size, nil
+	}
+	return 0, nil
+}
+
+// otherLeader reports whether the place knows another leader than the origin for the term of an object.
+func (s *survey) otherLeader(o *Origin, id coldobject.ID) bool {
+	of := leadershipOf(id)
+	ours, theirs := o.leader(of), s.leaders[of]
+	return len(theirs) > 1 || ours != "" && len(theirs) == 1 && theirs[0] != ours
+}
+
+// sameLeader reports whether the place knows the origin's leader for the term of an object, and no other.
+func (s *survey) sameLeader(o *Origin, id coldobject.ID) bool {
+	of := leadershipOf(id)
+	return slices.Equal(s.leaders[of], []string{o.leader(of)})
+}
+
+// sameObject reports whether the place's object with an ID is the one that the origin means by it.
+func (s *survey) sameObject(o *Origin, id coldobject.ID) bool {
+	switch {
+	case s.otherLeader(o, id):
+		return false
+	case s.Own, s.sameLeader(o, id):
+		return true
+	}
+	return o != nil && s.id.Store != "" && (s.id.Store == o.Store || s.id.Store == o.Parent) && hasRandomNumber(id)
+}
+
+// hasRandomNumber reports whether an object's leadership has begun to count at a random number. Up to release 0.6 it began at 0.
+func hasRandomNumber(id coldobject.ID) bool { return id.Object%(1<<stream.ObjectTermShift) >= 1<<22 }
+
+// runLength is the greatest distance between two numbers that count as those of one leadership.
+const runLength = 1 << 14
+
+// sameRun reports whether the leadership that wrote an object of the origin has also written another one in the place.
+func (s *survey) sameRun(o *Origin, ours, other coldobject.ID) bool {
+	return leadershipOf(ours) == leadershipOf(other) && s.sameLeader(o, ours) && hasRandomNumber(ours) &&
+		max(ours.Object, other.Object)-min(ours.Object, other.Object) <= runLength
+}
+
+// conditional lets package manifest read the documents of any store.
+func conditional(s objstore.Store) objstore.Conditional {
+	if c, ok := s.(objstore.Conditional); ok {
+		return c
+	}
+	return unversioned{Store: s}
+}
+
+// unversioned has Read, and none of the other methods of objstore.Versioned.
+type unversioned struct {
+	objstore.Store
+	objstore.Versioned
+}
+
+// Read implements objstore.Versioned.
+func (u unversioned) Read(ctx context.Context, key string, limit int64) ([]byte, objstore.Version, error) {
+	object, err := u.Stat(ctx, key)
+	if err != nil {
+		return nil, "", err
+	} else if object.Size > limit {
+		return nil, "", objstore.ErrTooLarge
+	}
+	data := make([]byte, object.Size)
+	_, err = u.Get(ctx, key, data, 0)
+	return data, "", err
+}
