@@ -15,6 +15,7 @@ import (
 	"ursula/control/stores/moving"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
+	"ursula/core/cold/heal"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
 	"ursula/core/objstore"
@@ -61,6 +62,10 @@ type Manager struct {
 
 	leftover *leftover // the current store, if it is a directory with a manifest that is no longer written
 
+	healer  *heal.Store  // nil unless the current store is on this node's disk
+	patrol  *heal.Patrol // likewise
+	healing sync.WaitGroup
+
 	node      Node
 	purging   chan struct{} // has an element during a purge
 	stop      context.CancelFunc
@@ -94,8 +99,11 @@ func (m *Manager) Open() (node.Objects, error) {
 	}
 	m.opened.Store(true)
 	objects := local
-	if m.Peers != nil {
-		shared := m.Peers.open(local)
+	if m.Peers == nil {
+		m.openHealing(local)
+	} else {
+		m.Peers.dial()
+		shared := m.Peers.open(m.openHealing(local))
 		m.closers = slices.Insert(m.closers, 0, shared.Close)
 		objects = shared
 	}
@@ -196,7 +204,7 @@ func (m *Manager) use() error {
 
 // neverLocal reports whether the data directory has never held cold objects.
 func (m *Manager) neverLocal() bool {
-	_, err := m.options.FS.List(filepath.Join(m.options.Data, localDir))
+	_, err := m.options.FS.List(filepath.Join(m.options.Data, LocalDir))
 	return errors.Is(err, fs.ErrNotExist)
 }
 
@@ -244,6 +252,7 @@ func (m *Manager) Start(n Node) {
 	if m.Peers != nil {
 		m.Peers.start(ctx, n)
 	}
+	m.startHealing(ctx)
 	if m.leftover != nil {
 		m.migrating.Go(func() { m.retireManifest(ctx) })
 	}
@@ -263,6 +272,7 @@ func (m *Manager) Wait() { m.migrating.Wait() }
 func (m *Manager) Stop() error {
 	m.stop()
 	m.Wait()
+	m.stopHealing()
 	if m.Peers == nil {
 		return nil
 	}

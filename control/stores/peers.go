@@ -80,14 +80,21 @@ func (m *Manager) Join(c Cluster) {
 	m.Peers = &Peers{cluster: c, stores: m, location: m.options.Store, log: m.options.Log}
 }
 
-// open begins to serve the local stores, and returns a store that also uses the other members.
-func (p *Peers) open(local objstore.Store) *peerstore.Store {
+// dial creates the client for the other members' stores.
+func (p *Peers) dial() {
 	p.client = objecthttp.NewClient(objecthttp.ClientOptions{
 		Dial: func(ctx context.Context, peer string) (net.Conn, error) {
 			return p.cluster.Links.Open(ctx, peer, rpc.ServiceObjects)
 		},
 	})
+}
+
+// open begins to serve the local stores, and returns a store that also uses the other members.
+func (p *Peers) open(local objstore.Store) *peerstore.Store {
 	served, read := local, local
+	if healer := p.stores.healer; healer != nil {
+		served = healer.Served()
+	}
 	if p.location.Shared() {
 		served, read = pushTarget{local}, p.withPeerReads(local)
 	}

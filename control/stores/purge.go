@@ -205,7 +205,7 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 // bring back objects that nothing knows of.
 func (m *Manager) forget(l objstore.Location) error {
 	if !l.Shared() {
-		dir := cmp.Or(strings.TrimPrefix(l.URL, "dir:"), filepath.Join(m.options.Data, localDir))
+		dir := cmp.Or(strings.TrimPrefix(l.URL, "dir:"), filepath.Join(m.options.Data, LocalDir))
 		if err := syncTree(m.options.FS, dir); err != nil {
 			return err
 		}
@@ -255,7 +255,7 @@ func (m *Manager) openFormer(ctx context.Context, l objstore.Location) (_ objsto
 		}
 	}
 	if l.URL == "" {
-		path, err := filepath.Abs(filepath.Join(m.options.Data, localDir))
+		path, err := filepath.Abs(filepath.Join(m.options.Data, LocalDir))
 		if err != nil {
 			return nil, nil, err
 		}

@@ -20,7 +20,7 @@ import (
 // A store that is forgotten because it is empty must stay so: nothing would purge its objects, and a return to it is refused.
 func TestAForgottenDirectoryStaysEmpty(t *testing.T) {
 	const key = "g00000/0000000100000001.cold"
-	for url, dir := range map[string]string{"": "/data/" + localDir, "dir:/other": "/other"} {
+	for url, dir := range map[string]string{"": "/data/" + LocalDir, "dir:/other": "/other"} {
 		open := func(files vfs.FS) *dirstore.Store {
 			store, err := dirstore.Open(dirstore.Options{FS: files, Dir: dir})
 			if err != nil {

@@ -24,7 +24,7 @@ import (
 
 // Directories inside the data directory.
 const (
-	localDir    = "cold"     // cold objects, when no store is configured
+	LocalDir    = "cold"     // cold objects, when no store is configured
 	volatileDir = "volatile" // the same, for an engine that is not durable
 	cacheDir    = "cache"    // the block cache
 )
@@ -98,7 +98,7 @@ func (s *Stack) close() {
 func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects objstore.Store, documents objstore.Conditional, err error) {
 	var store objstore.Opened
 	if l.URL == "" {
-		store, err = dirstore.Open(dirstore.Options{FS: s.options.FS, Dir: filepath.Join(s.options.Data, localDir)})
+		store, err = dirstore.Open(dirstore.Options{FS: s.options.FS, Dir: filepath.Join(s.options.Data, LocalDir)})
 	} else {
 		store, err = s.options.Open(context.Background(), l)
 	}

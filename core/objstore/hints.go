@@ -72,7 +72,7 @@ func IsReadOnce(ctx context.Context) bool { return ctx.Value(readOnce{}) != nil 
 type reread struct{}
 
 // Reread returns a context for reads that follow a damaged response. Every cache on their way, a peer's too, evicts the
-// object and is bypassed.
+// object and is bypassed. A member first replaces its own copy, if that is damaged.
 func Reread(ctx context.Context) context.Context {
 	return context.WithValue(ReadOnce(ctx), reread{}, true)
 }

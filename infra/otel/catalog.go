@@ -243,6 +243,16 @@ func healthMetrics(edge bool) []metricDef {
 			func(s *Snapshot) int64 { return s.Health.MissingObjects }},
 		{"ursula.store.damaged.roots", "{root}", false, "Manifest roots of groups that this node leads that are missing or damaged.",
 			func(s *Snapshot) int64 { return s.Health.DamagedRoots }},
+		{"ursula.store.healed", "{object}", true, "Damaged or unreadable copies of cold objects that this member has replaced from others.",
+			func(s *Snapshot) int64 { return int64(s.Heal.Healed) }},
+		{"ursula.patrol.read", "By", true, "Bytes of local cold objects that were read to check them.",
+			func(s *Snapshot) int64 { return int64(s.Patrol.Read) }},
+		{"ursula.patrol.remaining", "By", false, "Bytes of local cold objects that the current pass has yet to check.",
+			func(s *Snapshot) int64 { return int64(s.Patrol.Left) }},
+		{"ursula.patrol.age", "s", false, "Time within which every local cold object was checked or written; during the first pass, the age of that. 0 with S3.",
+			func(s *Snapshot) int64 { return int64(s.Patrol.Age) }},
+		{"ursula.patrol.unreadable", "{object}", true, "Local cold objects that a pass could neither read nor replace.",
+			func(s *Snapshot) int64 { return int64(s.Patrol.Unreadable) }},
 	}...)
 }
 

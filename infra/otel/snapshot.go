@@ -3,6 +3,7 @@ package otel
 import (
 	"ursula/core/awareness"
 	"ursula/core/base/invariants"
+	"ursula/core/cold/heal"
 	"ursula/core/httpapi/conns"
 	"ursula/core/node"
 	"ursula/core/objstore/blockcache"
@@ -22,6 +23,8 @@ type Snapshot struct {
 	Cache         blockcache.Stats // zero unless the object store is in S3
 	Connections   conns.Stats
 	Subscriptions subscription.Stats
+	Heal          heal.Stats
+	Patrol        heal.PatrolStats
 	Health        Health
 	Violations    invariants.Counts
 

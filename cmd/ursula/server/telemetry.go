@@ -33,6 +33,7 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 		Awareness: s.awareness.Stats(), Violations: s.violations.Counts(),
 		LiveReaders: int64(s.handler.LiveReaders()), TailWatches: int64(s.feed.Watches()), ObjectsToMove: s.stores.Remaining(),
 	}
+	snapshot.Heal, snapshot.Patrol = s.stores.HealStats()
 	if s.stores.Cache != nil {
 		snapshot.Cache, snapshot.S3 = s.stores.Cache.Stats(), true
 	}

@@ -34,6 +34,7 @@ const (
 	Scrub
 	Migration
 	Retention
+	Patrol
 	kinds
 )
 
@@ -41,7 +42,7 @@ const (
 func (k Kind) String() string {
 	return [kinds]string{
 		"zeroing", "deletion", "snapshot", "transfer", "flush", "checkpoint", "compaction", "index", "cache", "fold", "scrub", "migration",
-		"retention",
+		"retention", "patrol",
 	}[k]
 }
 

@@ -42,3 +42,12 @@ func Combine(id ID, content, other []byte) {
 		repair(from, min(from+length, end), isBlock(block))
 	}
 }
+
+// HasFooter reports whether content ends with the intact footer of the given object. A truncated copy does not.
+func HasFooter(id ID, content []byte) bool {
+	if len(content) < footerSize {
+		return false
+	}
+	_, err := decodeFooter(content[len(content)-footerSize:], id, int64(len(content)))
+	return err == nil
+}

@@ -92,6 +92,9 @@ func (b *Store) Get(ctx context.Context, key string, dst []byte, offset int64) (
 	if err := check(ctx, key); err != nil {
 		return 0, err
 	}
+	if objstore.IsReread(ctx) { // somebody may have put a good copy in place
+		b.handles.Forget(b.path(key))
+	}
 	var n int
 	err := b.handles.Use(b.path(key), func(f vfs.File) (err error) {
 		if n, err = f.ReadAt(dst, offset); n == len(dst) {

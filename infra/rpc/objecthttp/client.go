@@ -176,9 +176,9 @@ func (call call) request(ctx context.Context, w *watchdog) (*http.Request, error
 		r, err := http.NewRequestWithContext(ctx, call.method, address(call.peer, call.key), nil)
 		if err == nil && call.into != nil {
 			r.Header.Set("Range", call.part.header())
-			if objstore.IsReread(ctx) {
-				r.Header.Set("Cache-Control", "no-cache")
-			}
+		}
+		if err == nil && objstore.IsReread(ctx) {
+			r.Header.Set("Cache-Control", "no-cache")
 		}
 		return r, err
 	}
