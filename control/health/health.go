@@ -3,7 +3,9 @@ package health
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -48,6 +50,7 @@ type Node struct {
 	Directory Directory
 	Health    func() placement.Health // as the watchdog sees it
 	Audit     audit.Options           // without Every and Log
+	Obstacles func() []string         // the documents in the store that would stop the next start; optional
 	Interval  time.Duration           // between checkpoints
 }
 
@@ -107,7 +110,7 @@ func (m *Monitor) Health() placement.Health {
 		h = n.Health()
 	}
 	h.Store, h.Certificate = placement.StoreOK, m.options.Certificate(time.Now())
-	h.UnusableFiles = strings.Join(m.options.UnusableFiles(), "; ")
+	h.UnusableFiles = strings.Join(slices.Concat(m.options.UnusableFiles(), m.obstacles()), "; ")
 	if s.Monitor != nil {
 		m.describeStore(&h, s.Monitor.Status())
 	}
@@ -124,6 +127,22 @@ func (m *Monitor) Health() placement.Health {
 		h.DamagedRoots = placement.Damage{Count: int64(len(groups)), First: coldobject.Prefix(groups[0]) + "root.json"}
 	}
 	return h
+}
+
+// obstacles describes the documents in the store that would stop the next start, in at most one element.
+func (m *Monitor) obstacles() []string {
+	n := m.options.Node
+	if n == nil || n.Obstacles == nil {
+		return nil
+	}
+	switch keys := n.Obstacles(); len(keys) {
+	case 0:
+		return nil
+	case 1:
+		return []string{keys[0] + " in the object store"}
+	default:
+		return []string{fmt.Sprintf("%s and %d more in the object store", keys[0], len(keys)-1)}
+	}
 }
 
 // needsStoreCheck reports whether some leader's store fails, so that its groups need a member whose store works.

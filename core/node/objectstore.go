@@ -31,8 +31,9 @@ type Cold struct {
 	Admission *fence.Admission // nil without a manifest, which admits everything
 	Backups   *backup.Manager  // nil without a manifest
 	Groups    fence.Groups
-	Audit     audit.Options // the caller adds Every, Log, Self and Own
-	AllGroups audit.Cluster // for audit.List
+	Audit     audit.Options   // the caller adds Every, Log, Self and Own
+	AllGroups audit.Cluster   // for audit.List
+	Obstacles func() []string // see fence.Guard.Obstacles; nil without a manifest
 }
 
 // objectStore connects the node's groups to the packages below core/cold.
@@ -102,6 +103,7 @@ func (s *objectStore) useManifest(o *Options, roots objstore.Conditional, fenced
 	fenced.Verified = func(id manifest.StoreIdentity) { s.flusher.Claimed(roots, id) }
 	s.roots, s.guard = roots, fence.NewGuard(fenced)
 	s.Admission, s.Heartbeat.Store, s.Heartbeat.Fence = s.guard.Admission(), roots, s.guard
+	s.Obstacles = s.guard.Obstacles
 	s.Backups = &backup.Manager{Groups: s, Store: roots, Kick: func() { s.flusher.Kick() }}
 	if o.Cluster != nil {
 		s.Heartbeat.Peers, s.Heartbeat.Ask = o.Cluster.Peers, o.Cluster.Statuses

@@ -90,6 +90,8 @@ type Guard struct {
 	claimed     chan struct{} // closed when this node first claims that root
 	firstClaim  sync.Once
 
+	obstacles obstacles
+
 	stopping iolock.Mutex // held by Stop, which may write to the data directory
 	stopped  atomic.Bool
 }
@@ -97,7 +99,10 @@ type Guard struct {
 // NewGuard returns a Guard whose Admission is undecided. Commands wait until Run has decided whether to admit or reject
 // them.
 func NewGuard(o Options) *Guard {
-	return &Guard{options: o, admission: newAdmission(), claims: make(chan struct{}, 1), claimed: make(chan struct{})}
+	return &Guard{
+		options: o, admission: newAdmission(), claims: make(chan struct{}, 1), claimed: make(chan struct{}),
+		obstacles: obstacles{failures: make(map[string]int)},
+	}
 }
 
 // Admission returns the Guard's Admission. The node must call Admission.Admit before it proposes any command.
@@ -111,6 +116,7 @@ func (g *Guard) Stopped() bool { return g.stopped.Load() }
 //  2. It calls the heartbeat argument on a new goroutine. That function keeps writing manifest.Heartbeat, the cluster's
 //     status document in the store.
 //  3. It polls the store's identity, and stops the node if another cluster has taken the store over.
+//  4. It looks for documents that would stop the next start (see Obstacles).
 func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifest.StoreIdentity)) {
 	defer g.admission.abandon()
 	var all sync.WaitGroup
@@ -122,6 +128,7 @@ func (g *Guard) Run(ctx context.Context, heartbeat func(context.Context, manifes
 	}
 	all.Go(func() { heartbeat(ctx, id) })
 	all.Go(func() { g.openOnceClaimed(ctx) })
+	all.Go(func() { g.watchRoots(ctx, id) })
 	g.watch(ctx, id)
 }
 
@@ -227,12 +234,17 @@ func (g *Guard) watch(ctx context.Context, id manifest.StoreIdentity) {
 		}
 		next.Reset(identityEvery)
 		reading, cancel := context.WithTimeout(ctx, identityTimeout)
-		err := manifest.CheckOwner(reading, g.options.Store, id)
+		present, err := manifest.ReadIdentity(reading, g.options.Store)
 		cancel()
-		if mustStop(err) {
+		stop := mustStop(err)
+		if err == nil {
+			stop, err = present.Supersedes(id), present.Admits(id)
+		}
+		if stop {
 			g.Stop(err)
 			return
 		}
+		g.obstacles.note(g.options.Log, manifest.IdentityKey, err)
 		if errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
 			next.Reset(identityRetry)
 		}

@@ -33,12 +33,9 @@ func (h history) checkAll(ctx context.Context) error {
 	var beat manifest.Heartbeat
 	var reads errgroup.Group
 	reads.SetLimit(rootsAtOnce)
-	reads.Go(func() error {
-		found, _, err := manifest.ReadHeartbeat(ctx, h.roots)
-		if err == nil && found.Store == h.store.Store && found.Epoch == h.store.Epoch {
-			beat = *found
-		}
-		return ignoreUnreadable(err)
+	reads.Go(func() (err error) {
+		beat, err = h.heartbeat(ctx)
+		return err
 	})
 	for i := range roots {
 		reads.Go(func() (err error) {
@@ -58,6 +55,15 @@ func (h history) checkAll(ctx context.Context) error {
 		checks.Go(func() error { return h.compare(ctx, root, status) })
 	}
 	return checks.Wait()
+}
+
+// heartbeat reads the heartbeat. The result is zero if that is missing, damaged, or from another store or epoch.
+func (h history) heartbeat(ctx context.Context) (manifest.Heartbeat, error) {
+	found, _, err := manifest.ReadHeartbeat(ctx, h.roots)
+	if err != nil || found.Store != h.store.Store || found.Epoch != h.store.Epoch {
+		return manifest.Heartbeat{}, ignoreUnreadable(err)
+	}
+	return *found, nil
 }
 
 // check is like checkAll, but checks only the root of one group, and not the heartbeat.

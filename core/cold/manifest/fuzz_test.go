@@ -45,14 +45,14 @@ func FuzzHeartbeat(f *testing.F) {
 			return // not JSON
 		}
 		var h, again Heartbeat
-		if open(heartbeatKey, data, &h) != nil {
+		if open(HeartbeatKey, data, &h) != nil {
 			return
 		}
 		written, err := h.encode()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := open(heartbeatKey, written, &again); err != nil {
+		if err := open(HeartbeatKey, written, &again); err != nil {
 			t.Fatal(err)
 		}
 		if data, err = again.encode(); err != nil || !bytes.Equal(data, written) {

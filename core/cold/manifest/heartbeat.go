@@ -12,7 +12,8 @@ import (
 	"ursula/core/stream/slot"
 )
 
-const heartbeatKey = "heartbeat.json"
+// HeartbeatKey is the key of the Heartbeat in a store.
+const HeartbeatKey = "heartbeat.json"
 
 // HeartbeatEvery is the usual time between two heartbeats. Writers and readers must agree on it. Readers use it to
 // decide when to fetch a new heartbeat, and a restore uses it to decide that the cluster has stopped.
@@ -93,8 +94,8 @@ func ReadHeartbeat(ctx context.Context, b objstore.Conditional) (*Heartbeat, tim
 // readHeartbeat also returns the version and the age of a damaged heartbeat.
 func readHeartbeat(ctx context.Context, b objstore.Conditional) (h *Heartbeat, version objstore.Version, age time.Duration, err error) {
 	h = new(Heartbeat)
-	err = load(heartbeatKey, h, func() (data []byte, err error) {
-		data, version, age, err = b.ReadAged(ctx, heartbeatKey, MaxHeartbeat)
+	err = load(HeartbeatKey, h, func() (data []byte, err error) {
+		data, version, age, err = b.ReadAged(ctx, HeartbeatKey, MaxHeartbeat)
 		return data, err
 	})
 	if err != nil {
@@ -109,7 +110,7 @@ func (h *Heartbeat) encode() ([]byte, error) {
 		err = fmt.Errorf("it has %d bytes, and %d are allowed", len(data), MaxHeartbeat)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", heartbeatKey, err)
+		return nil, fmt.Errorf("encode %s: %w", HeartbeatKey, err)
 	}
 	return data, nil
 }
@@ -191,7 +192,7 @@ func (w *HeartbeatWriter) complete(groups []GroupStatus, askedAt, now time.Time)
 }
 
 func (w *HeartbeatWriter) put(ctx context.Context, h Heartbeat, now time.Time, data []byte) error {
-	version, err := putNext(ctx, w.objects, heartbeatKey, w.version, data)
+	version, err := putNext(ctx, w.objects, HeartbeatKey, w.version, data)
 	if err == nil {
 		w.stored, w.version, w.written = h, version, now
 	}
@@ -212,7 +213,7 @@ func (w *HeartbeatWriter) reload(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	if err := w.store.mayReplace(heartbeatKey, w.term, h.Store, h.Epoch, h.Term); err != nil {
+	if err := w.store.mayReplace(HeartbeatKey, w.term, h.Store, h.Epoch, h.Term); err != nil {
 		return err
 	}
 	if h.Epoch < w.store.Epoch {

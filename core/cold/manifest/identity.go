@@ -54,7 +54,7 @@ func Claim(ctx context.Context, b objstore.Conditional, want StoreIdentity) erro
 	if err != nil {
 		return fmt.Errorf("claim the object store: %w", errors.Join(err, createErr))
 	}
-	return present.admits(want)
+	return present.Admits(want)
 }
 
 // ReadIdentity returns the identity of an object store. The error wraps objstore.ErrNotFound if no cluster has claimed
@@ -73,7 +73,13 @@ func readIdentity(ctx context.Context, b objstore.Conditional) (id StoreIdentity
 const ForeignAdvice = `if that cluster's disks are lost, bring its streams back with "ursula ctl restore" into an unused data directory ` +
 	"(docs/operate/recovery.md); otherwise choose another bucket or prefix for --cold"
 
-func (id StoreIdentity) admits(want StoreIdentity) error {
+// Supersedes reports whether a store with this identity has passed from the cluster with the identity own to another one.
+func (id StoreIdentity) Supersedes(own StoreIdentity) bool {
+	return id.Store != own.Store || id.Epoch > own.Epoch
+}
+
+// Admits returns nil if a cluster with the identity want may use a store with this identity. Its errors are those of Claim.
+func (id StoreIdentity) Admits(want StoreIdentity) error {
 	switch {
 	case id.Copy && !want.Copy:
 		return fmt.Errorf("%w: %s marks it as a store of copied backups: restore from it, or choose another bucket or prefix for --cold",
@@ -103,10 +109,10 @@ func fencedByRestore(key string, has, want uint64) error {
 // It wraps ErrForeign if the store now has another cluster's identity.
 func CheckOwner(ctx context.Context, b objstore.Conditional, own StoreIdentity) error {
 	present, err := ReadIdentity(ctx, b)
-	if err != nil || present.Store == own.Store && present.Epoch <= own.Epoch {
+	if err != nil || !present.Supersedes(own) {
 		return err
 	}
-	return present.admits(own)
+	return present.Admits(own)
 }
 
 // ReplaceIdentity makes a restored cluster the owner of a store, by replacing the old identity with the next one. The next

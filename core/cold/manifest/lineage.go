@@ -151,7 +151,7 @@ func (l Lineage) CheckConfirmed(group uint32, term, index uint64) error {
 	for _, s := range l {
 		if s.ID != "" && s.Term == term && s.Last < index {
 			return fmt.Errorf("%w: according to %s, group %d reached log index %d in term %d, and this data directory only %d",
-				ErrBehind, heartbeatKey, group, index, term, s.Last)
+				ErrBehind, HeartbeatKey, group, index, term, s.Last)
 		}
 	}
 	return nil

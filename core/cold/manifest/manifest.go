@@ -62,13 +62,13 @@ var (
 func IsStoreKey(key string) bool {
 	_, root := ParseRootKey(key)
 	_, cold := coldobject.ParseAnyKey(key)
-	return root || cold || key == IdentityKey || key == heartbeatKey || IsBackupKey(key)
+	return root || cold || key == IdentityKey || key == HeartbeatKey || IsBackupKey(key)
 }
 
 // FirstKeys returns the keys of the documents that a cluster writes when it begins to use a store: the identity, the
 // heartbeat, and the roots of the initial groups.
 func (id StoreIdentity) FirstKeys() []string {
-	keys := []string{IdentityKey, heartbeatKey}
+	keys := []string{IdentityKey, HeartbeatKey}
 	for group := range uint32(id.Groups) {
 		keys = append(keys, rootKey(group))
 	}
