@@ -27,6 +27,8 @@ type Findings struct {
 	Backups []manifest.BackupID
 	Objects int   // that were read
 	Bytes   int64 // in them
+	// OnlyObjects says that the store has no manifest, so that only the checksums of its objects were checked.
+	OnlyObjects bool
 
 	Unsaved []uint32 // groups whose first checkpoint is still to come, so that nothing is known of their streams
 	Damage  []error  // what is damaged or missing
@@ -60,7 +62,7 @@ func VerifyWith(ctx context.Context, b objstore.Conditional, scratch Scratch) (*
 }
 
 // VerifyDirectory is VerifyWith for a store that is a directory. If its node has become a member, it has a heartbeat and no
-// roots, and only its backups are checked.
+// roots, and only its backups are checked. A directory without a manifest has only the checksums of its objects checked.
 func VerifyDirectory(ctx context.Context, b objstore.Conditional, scratch Scratch) (*Findings, error) {
 	return verifyStore(ctx, b, scratch, true)
 }
@@ -68,7 +70,9 @@ func VerifyDirectory(ctx context.Context, b objstore.Conditional, scratch Scratc
 func verifyStore(ctx context.Context, b objstore.Conditional, scratch Scratch, directory bool) (*Findings, error) {
 	live := &liveStore{Conditional: b}
 	s := &source{backend: live}
-	if err := s.identify(ctx); err != nil {
+	if err := s.identify(ctx); directory && errors.Is(err, ErrNoStore) {
+		return verifyObjects(ctx, b, err)
+	} else if err != nil {
 		return nil, err
 	}
 	v := &verifier{

@@ -30,17 +30,20 @@ func NewCold() *cobra.Command {
 func newVerify() *cobra.Command {
 	var from string
 	cmd := &cobra.Command{
-		Use:   "verify --from STORE",
+		Use:   "verify [--from STORE]",
 		Short: "Read all objects in a store, and check that it can be restored",
 		Long: `Read all objects in a store, and check that it can be restored.
 
 It changes nothing, and nodes may use the store meanwhile. Every checksum must match, and every stream must have all of its
 bytes, now and in the named backups. Unreferenced objects are reported if their deletion is overdue. The command
-fails if it finds a problem, or cannot read the store. It keeps the entries of streams in temporary files, in $TMPDIR.`,
+fails if it finds a problem, or cannot read the store. It keeps the entries of streams in temporary files, in $TMPDIR.
+
+A node without --cold has its objects in its data directory: give that as dir:PATH. Without --from, it is $URSULA_DATA or
+./data. Such a store has no checkpoints, so only the checksums of the objects that are there can be checked.`,
 		Args: usage.Args(cobra.NoArgs),
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		source, err := storeOf(cmd, "from", from)
+		source, local, err := verifiedStore(cmd, from)
 		if err != nil {
 			return err
 		}
@@ -63,8 +66,14 @@ fails if it finds a problem, or cannot read the store. It keeps the entries of s
 			cmd.PrintErrf("%v: keeping all entries in memory; set TMPDIR to a writable directory to avoid that\n", err)
 			found, err = run(restore.Scratch{})
 		}
+		if local && errors.Is(err, restore.ErrNoStore) { // the node has not written an object yet
+			found, err = &restore.Findings{OnlyObjects: true}, nil
+		}
 		if err != nil {
 			return fmt.Errorf("verify %s: %w", source, err)
+		}
+		if found.OnlyObjects {
+			return printObjects(cmd, source, found)
 		}
 		if err := printFindings(cmd.OutOrStdout(), found); err != nil {
 			return err
@@ -77,9 +86,21 @@ fails if it finds a problem, or cannot read the store. It keeps the entries of s
 		}
 		return errors.Join(found.Summary(), err)
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`store` to read: s3://BUCKET/PREFIX or dir:PATH")
+	cmd.Flags().StringVar(&from, "from", "", "`store` to read: s3://BUCKET/PREFIX, or dir:PATH of a store or data directory")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
+}
+
+// printObjects reports on a store without a manifest.
+func printObjects(cmd *cobra.Command, source coldstore.Description, f *restore.Findings) error {
+	w := cmd.OutOrStdout()
+	for _, err := range f.Damage {
+		fmt.Fprintln(w, "damaged:", err)
+	}
+	_, err := fmt.Fprintf(w, "read %d intact objects with %d bytes in %s\n", f.Objects, f.Bytes, source)
+	cmd.PrintErrln("note: the store has no checkpoints, so only checksums were checked: not whether an object is missing or still needed, " +
+		"nor the journal, nor other members' copies. `ursula ctl cluster status` reports the objects that nodes lack")
+	return errors.Join(f.Summary(), err)
 }
 
 func printFindings(w io.Writer, f *restore.Findings) error {

@@ -1,0 +1,53 @@
+package storecmd
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ursula/cmd/ursula/coldstore"
+	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/usage"
+	"ursula/control/stores"
+	"ursula/core/cold/manifest"
+	"ursula/core/storage/vfs"
+)
+
+// isDataDirectory reports whether a directory is a node's data directory.
+func isDataDirectory(dir string) bool { return hasFile(dir, "node.json") }
+
+func hasFile(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
+// verifiedStore returns the store that `cold verify` reads. A data directory stands for the store that its node uses, and no
+// store at all for the data directory that `ursula serve` would use here. local says that the result is inside it.
+func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Description, local bool, err error) {
+	dir, isDir := strings.CutPrefix(from, "dir:")
+	switch {
+	case from == "" && !cmd.Flags().Changed("from"):
+		dir = cmp.Or(os.Getenv("URSULA_DATA"), config.Default().Data)
+		if !isDataDirectory(dir) {
+			return source, false, usage.Errorf("--from is required, because %s is no data directory: give the store, or dir:PATH of a data directory", dir)
+		}
+	case !isDir || !isDataDirectory(dir):
+		source, err = storeOf(cmd, "from", from)
+		return source, false, err
+	}
+	history, err := stores.OpenHistory(vfs.OS{}, filepath.Join(dir, stores.HistoryFile))
+	if err != nil {
+		return source, false, err
+	}
+	switch used := history.Current().URL; {
+	case used == "":
+		from, local = "dir:"+filepath.Join(dir, stores.LocalDir), true
+	case !isDir || !hasFile(dir, manifest.IdentityKey): // otherwise the node was given its data directory in --cold
+		return source, false, usage.Errorf("the node of %s keeps its cold objects elsewhere: give --from %s", dir, used)
+	}
+	source, err = storeOf(cmd, "from", from)
+	return source, local, err
+}

@@ -1,0 +1,57 @@
+package storecmd
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ursula/core/cold/coldobject"
+)
+
+func TestVerifyReadsTheDefaultStore(t *testing.T) {
+	data := t.TempDir()
+	t.Setenv("URSULA_DATA", data)
+	write := func(name string, content []byte) {
+		t.Helper()
+		name = filepath.Join(data, name)
+		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(name, content, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	verify := func(wantOut, wantErr string, args ...string) {
+		t.Helper()
+		cmd, notes := newVerify(), new(strings.Builder)
+		cmd.SetErr(notes)
+		out, err := run(t, cmd, append([]string{}, args...)...)
+		if !strings.Contains(out, wantOut) || (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+			t.Errorf("%v: got %q and %v, want %q and %q", args, out, err, wantOut, wantErr)
+		}
+		if out != "" && !strings.Contains(notes.String(), "only checksums were checked") {
+			t.Errorf("%v: it does not say what it has left out: %s", args, notes)
+		}
+	}
+	verify("", "--from is required")
+	verify("", "no store has written there", "--from", "dir:"+data)
+	write("node.json", nil)
+	verify("read 0 intact objects", "")
+
+	id := coldobject.ID{Object: 1}
+	object, err := coldobject.Build(nil, id, []coldobject.Range{{Name: "v1/a", ID: 1, To: 5, Parts: [][]byte{[]byte("hello")}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	content := bytes.Join(object.Parts, nil)
+	for _, args := range [][]string{nil, {"--from", "dir:" + data}, {"--from", "dir:" + filepath.Join(data, "cold")}} {
+		write("cold/"+id.Key(), content)
+		verify("read 1 intact objects", "", args...)
+		write("cold/"+id.Key(), bytes.Replace(content, []byte("hello"), []byte("jello"), 1))
+		verify("damaged: corrupt cold object "+id.Key(), "damaged", args...)
+	}
+	write("cold/g00000/root.json", nil)
+	verify("", "identity.json is missing")
+}
