@@ -1,13 +1,13 @@
-import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, IdempotentProducer, type StreamOptions, type StreamResponse } from "@durable-streams/client";
+import { type AppendOptions, type CloseOptions, type CloseResult, DurableStream, type DurableStreamOptions, FetchError, IdempotentProducer, stream as officialStream, type StreamOptions, type StreamResponse } from "@durable-streams/client";
 import { type Producer, refuseOptions, setProducer } from "./appender.js";
 import { concat, decodeText, toBytes } from "./bytes.js";
 import { officialRead } from "./cancel.js";
 import type { Client } from "./client.js";
-import { closureApart, isSse } from "./closure.js";
 import { asError, UnknownOutcomeError, UrsulaError } from "./errors.js";
 import { isJson } from "./media.js";
 import { noBackoff, withRetries } from "./official.js";
 import { isCreated, type Proof, statusIs } from "./proofs.js";
+import { isSse, reframed } from "./reframe.js";
 import { abortable } from "./wait.js";
 
 export type HandleOptions = Omit<DurableStreamOptions, "url" | "fetch">;
@@ -32,6 +32,12 @@ interface Queued {
 const batchBytes = 1 << 20;
 
 const eventStream = "text/event-stream";
+
+/**
+ * The official client's fallback from short SSE connections to long-polls ends the read, so it must
+ * never begin. The pause before the next connection is short, because a signal cannot interrupt it.
+ */
+const sseResilience = { maxShortConnections: Infinity, backoffMaxDelay: 1000 };
 
 /** By method, for the writes that are no appends. */
 const proofs: Partial<Record<string, Proof>> = { PUT: isCreated, DELETE: statusIs(204) };
@@ -95,8 +101,14 @@ export class Handle extends DurableStream {
       return plain;
     };
     let piped = false; // subscribers keep getting the closure with the last data
-    const response = await officialRead(closureApart(read, () => piped), options?.signal ?? this.#options.signal, (send) =>
-      new DurableStream({ ...this.#options, url: this.url, fetch: withRetries(connection, this.#options.backoffOptions, send), backoffOptions: noBackoff }).stream<T>(options));
+    const own = this.#options;
+    const signal = options?.signal ?? own.signal;
+    // The official handle's `stream` does not pass `sseResilience` on.
+    const response = await officialRead(reframed(read, () => piped), signal, (send) => officialStream<T>({
+      ...options, url: this.url, signal, sseResilience, fetch: withRetries(connection, own.backoffOptions, send), backoffOptions: noBackoff,
+      headers: { ...own.headers, ...options?.headers }, params: { ...own.params, ...options?.params },
+      onError: options?.onError ?? own.onError, warnOnHttp: options?.warnOnHttp ?? own.warnOnHttp,
+    }));
     const piping = <S>(start: () => S) => (): S => {
       const stream = start();
       piped = true;

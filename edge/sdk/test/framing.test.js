@@ -152,3 +152,103 @@ for (const live of ["sse", "long-poll"]) {
     await Promise.all([slowConsumers.textStream(response), response.closed].map((ended) => assert.rejects(ended, { status: 404 })));
   });
 }
+
+const controlEvent = (offset, more) => `event: control\ndata:${JSON.stringify({ streamNextOffset: String(offset), upToDate: true, ...more })}\n\n`;
+const batch = (n, more) => `event: data\ndata:["é",\ndata:${n}]\n\n: comment\n\n${controlEvent(n + 1, more)}`;
+const batches = (count) => Array.from({ length: count }, (_, n) => `["é",\n${n}]`).join("");
+
+// Reads an empty stream by SSE. `answer` gets each connection's offset and number, and returns its chunks. Time stands still.
+async function bySse(t, answer, options) {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  t.mock.method(Math, "random", () => 0.5);
+  const offsets = [];
+  const fetch = async (url) => {
+    const query = new URL(url).searchParams;
+    if (!query.has("live")) return new Response("", { headers: { "Content-Type": "text/plain", "Stream-Next-Offset": "0", "Stream-Up-To-Date": "true" } });
+    const count = offsets.push(Number(query.get("offset")));
+    const chunks = answer(offsets.at(-1), count);
+    return chunks instanceof Response ? chunks : new Response(ReadableStream.from(chunks), { headers: { "Content-Type": contentType } });
+  };
+  return { offsets, response: await new Bucket(server, { fetch }).stream("text").handle().stream({ live: "sse", ...options }) };
+}
+
+async function ticking(t, work) {
+  let settled = false;
+  const result = work.finally(() => (settled = true));
+  result.catch(() => undefined);
+  for (; !settled; await turn()) t.mock.timers.tick(100);
+  return result;
+}
+
+const encode = (text) => new TextEncoder().encode(text);
+const subscribed = async (response) => {
+  let seen = "";
+  response.subscribeText(({ text }) => { seen += text; });
+  await response.closed;
+  await idle();
+  return seen;
+};
+
+for (const [form, consume] of Object.entries({ textStream: slowConsumers.textStream, subscribeText: subscribed })) {
+  test(`${form} goes on after many short SSE connections`, async (t) => {
+    const { response } = await bySse(t, (n) => [encode(batch(n, { streamClosed: n === 7 }))]);
+    assert.equal(await ticking(t, consume(response)), batches(8));
+    assert.ok(response.streamClosed);
+  });
+
+  for (const ending of ["\n", "\r\n", "\r"]) {
+    test(`${form} repeats nothing wherever an SSE response with ${JSON.stringify(ending)} ends`, async (t) => {
+      // Each connection gets one byte further than the one before, and those that end a batch arrive byte by byte.
+      const { response } = await bySse(t, (n, count) => {
+        const bytes = encode(batch(n, { streamClosed: n === 1 }).replaceAll("\n", ending));
+        return count < bytes.length - 2 && n === 0 ? [bytes.subarray(0, count)] : Array.from(bytes, (byte) => Uint8Array.of(byte));
+      });
+      assert.equal(await ticking(t, consume(response)), batches(2));
+    });
+  }
+}
+
+test("an event that ends with a carriage return is delivered while the connection is silent", async (t) => {
+  const { response } = await bySse(t, async function* () {
+    yield encode(batch(0).replaceAll("\n", "\r"));
+    await new Promise(() => undefined);
+  });
+  for await (const text of response.textStream()) if (text) return assert.equal(text, batches(1));
+  assert.fail("the read has ended");
+});
+
+for (const how of ["cancel", "signal"]) {
+  test(`short SSE connections are repeated after a pause, until the ${how}`, async (t) => {
+    const stop = new AbortController();
+    const { response, offsets } = await bySse(t, () => [], { signal: stop.signal });
+    const read = slowConsumers.textStream(response);
+    for (let count = 1; count <= 6; count++) {
+      if (count > 1) t.mock.timers.tick(500);
+      await idle();
+      await idle();
+      assert.equal(offsets.length, count);
+    }
+    if (how === "cancel") response.cancel();
+    else stop.abort();
+    assert.equal(await ticking(t, read), "");
+    assert.equal(offsets.length, 6);
+  });
+}
+
+test("a refusal after short SSE connections is reported", async (t) => {
+  const { response } = await bySse(t, (n) => (n < 5 ? [encode(batch(n))] : new Response("gone", { status: 404 })));
+  await ticking(t, Promise.all([slowConsumers.textStream(response), response.closed].map((ended) => assert.rejects(ended, { status: 404 }))));
+});
+
+test("a read has the handle's headers, parameters and onError, unless it has its own", async () => {
+  const seen = [];
+  const fetch = async (url, { headers }) => {
+    const query = new URL(url).searchParams;
+    seen.push([headers.get("a"), headers.get("b"), query.get("a"), query.get("b")].join(""));
+    return new Response("gone", { status: 404 });
+  };
+  const handle = new Bucket(server, { fetch }).stream("text").handle({ headers: { a: "1", b: "2" }, params: { a: "3", b: "4" }, onError: () => void seen.push("handle") });
+  await assert.rejects(handle.stream({ onError: undefined }), { status: 404 });
+  await assert.rejects(handle.stream({ headers: { b: "5" }, params: { b: "6" }, onError: () => void seen.push("read") }), { status: 404 });
+  assert.deepEqual(seen, ["1234", "handle", "1536", "read"]);
+});
