@@ -51,7 +51,7 @@ type PatrolOptions struct {
 type Patrol struct {
 	options PatrolOptions
 	count   PatrolStats
-	covered atomic.Int64 // cursor.Covered in Unix seconds; 0 before Run
+	covered atomic.Pointer[time.Time] // cursor.Covered; nil before Run
 
 	// The rest belongs to Run's goroutine.
 	cursor cursor
@@ -81,8 +81,8 @@ func NewPatrol(o PatrolOptions) *Patrol { return &Patrol{options: o} }
 // Stats returns the current statistics.
 func (p *Patrol) Stats() PatrolStats {
 	s := stats.Snapshot(&p.count)
-	if covered := p.covered.Load(); covered != 0 {
-		s.Age.Store(max(time.Now().Unix()-covered, 0))
+	if covered := p.covered.Load(); covered != nil {
+		s.Age.Store(int64(max(time.Since(*covered), 0) / time.Second))
 	}
 	return s
 }
@@ -94,7 +94,7 @@ func (p *Patrol) Run(ctx context.Context) {
 		pause = patrolPause
 		if p.cursor.Done {
 			if left := time.Until(p.cursor.Began.Add(passTime)); left > 0 {
-				pause = min(left, time.Hour) // timers stand still while a machine sleeps
+				pause = left
 				continue
 			}
 			p.cursor = cursor{Began: time.Now(), Covered: p.cursor.Covered}
@@ -140,7 +140,7 @@ func (p *Patrol) advance(ctx context.Context) error {
 	if err == nil && complete {
 		p.cursor = cursor{Began: p.cursor.Began, Done: true, Covered: p.cursor.Began}
 		p.count.Left.Store(0)
-		p.covered.Store(p.cursor.Covered.Unix())
+		p.covered.Store(new(p.cursor.Covered))
 	}
 	return err
 }
@@ -217,7 +217,7 @@ func (p *Patrol) load() {
 		p.cursor = cursor{Began: now, Covered: now}
 	}
 	p.saved = time.Now()
-	p.covered.Store(p.cursor.Covered.Unix())
+	p.covered.Store(new(p.cursor.Covered))
 }
 
 func (p *Patrol) save() {
