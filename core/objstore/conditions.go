@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
+
+	"ursula/core/base/backoff"
 )
 
 // ErrIncompatible says that the store lacks a feature that Ursula needs. Retrying does not help.
@@ -15,19 +18,58 @@ var ErrIncompatible = errors.New("the object store is not compatible")
 var ErrUnconditional = fmt.Errorf("%w: it does not honour conditional writes, "+
 	"by which Ursula keeps leaders apart: use another store, or a newer version of it", ErrIncompatible)
 
-const competingWriters = 8
+const (
+	competingWriters = 8
+
+	// A step of a check is tried checkAttempts times, but is not begun again after checkPatience.
+	checkAttempts = 8
+	checkPatience = 30 * time.Second
+)
+
+// violation is a result that no lost connection or false "not found" explains. One is enough to
+// refuse a store, because a store that breaks its promises only sometimes is no safer.
+type violation struct{ error }
+
+func (v violation) Unwrap() error { return v.error }
 
 // CheckConditions tests that exactly one of several writers wins on a condition, and that its
-// object can be read back. The error wraps ErrIncompatible if the store fails the test; after
-// other errors the check can be repeated. It writes an object under check/ and deletes it.
-func CheckConditions(ctx context.Context, b Conditional) (err error) {
-	scratch := NewScratch()
-	key := scratch.Key()
-	defer func() {
-		if left := scratch.Remove(context.WithoutCancel(ctx), b); err == nil {
-			err = left
+// object can be read back. It repeats a test that has failed without proof. The error wraps
+// ErrIncompatible if the store fails the test; after other errors the check can be repeated later.
+// It writes objects under check/ and deletes them.
+func CheckConditions(ctx context.Context, b Conditional) error {
+	var written []Scratch
+	err := persist(ctx, func() error {
+		scratch := NewScratch() // a write of the last attempt may still arrive
+		written = append(written, scratch)
+		return checkOnce(ctx, b, scratch.Key())
+	})
+	for _, scratch := range written {
+		remove := func() error { return scratch.Remove(context.WithoutCancel(ctx), b) }
+		if err == nil {
+			err = persist(ctx, remove)
+		} else if remove() != nil {
+			break // the store is down, and a leftover is harmless
 		}
-	}()
+	}
+	return err
+}
+
+// persist repeats a step until it succeeds or finds a violation, and returns its last error.
+func persist(ctx context.Context, step func() error) error {
+	pauses := backoff.Schedule{First: 20 * time.Millisecond, Longest: 500 * time.Millisecond}
+	for attempt, began := 1, time.Now(); ; attempt++ {
+		err := step()
+		_, proven := errors.AsType[violation](err)
+		if err == nil || proven || attempt == checkAttempts || time.Since(began) > checkPatience {
+			return err
+		}
+		if err := backoff.Sleep(ctx, pauses.Pause(attempt)); err != nil {
+			return err
+		}
+	}
+}
+
+func checkOnce(ctx context.Context, b Conditional, key string) error {
 	create := condition{"If-None-Match", func(content []byte) (Version, error) { return b.Create(ctx, key, content) }}
 	version, err := create.check(ctx, b, key)
 	if err != nil {
@@ -58,14 +100,16 @@ func (c condition) check(ctx context.Context, b Conditional, key string) (Versio
 	// The losers may have been throttled, which says nothing about the condition.
 	switch _, err := c.write(c.content(competingWriters + 1)); {
 	case err == nil:
-		return "", fmt.Errorf("%w (it accepted a write whose %s did not hold)", ErrUnconditional, c.header)
+		return "", violation{fmt.Errorf("%w (it accepted a write whose %s did not hold)", ErrUnconditional, c.header)}
 	case !errors.Is(err, ErrConflict):
 		return "", fmt.Errorf("check %s: %w", c.header, err)
 	}
 	content, read, _, err := b.ReadAged(ctx, key, maxCheckBytes)
 	switch {
-	case errors.Is(err, ErrNotFound), err == nil && !bytes.Equal(content, c.content(winner)):
-		return "", fmt.Errorf("%w: a read does not return the object that was just written", ErrIncompatible)
+	case errors.Is(err, ErrNotFound): // S3 may say so for a while after versioning is enabled
+		return "", fmt.Errorf("%w: a read does not find the object that was just written", ErrIncompatible)
+	case err == nil && !bytes.Equal(content, c.content(winner)):
+		return "", violation{fmt.Errorf("%w: a read does not return the object that was just written", ErrIncompatible)}
 	case err != nil:
 		return "", fmt.Errorf("check %s: %w", c.header, err)
 	case read == "" || version == "":
@@ -93,7 +137,7 @@ func (c condition) compete() (winner int, _ Version, _ error) {
 	}
 	switch {
 	case won > 1:
-		return 0, "", fmt.Errorf("%w (%d of %d writers won with the same %s)", ErrUnconditional, won, competingWriters, c.header)
+		return 0, "", violation{fmt.Errorf("%w (%d of %d writers won with the same %s)", ErrUnconditional, won, competingWriters, c.header)}
 	case won == 1:
 		return winner, versions[winner], nil
 	case unclear != nil: // the winner's response may have been lost
