@@ -203,12 +203,16 @@ func unswept(r *replica, cut *stream.Cut) []uint64 {
 	return slices.DeleteFunc(slices.Clone(cut.Garbage()), func(object uint64) bool { return !hasObject(left, object) })
 }
 
+// lossChecks is how many checks in a row must find a loss. A store may deny now and then that it
+// has a new object, as S3 does after versioning is enabled, and only an operator deletes a backup.
+const lossChecks = 3
+
 // saveRoot saves the stored root as a backup if the cut, or a new child's root, needs a missing object that the stored root does
 // not need. The store may have been rolled back, and the stored root may then be the only reference to the surviving bytes.
 func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cut) error {
 	m, p := manifestOf(cp.options, cp.claim.Load()), r.published
 	endangered, dropsSlots := false, cp.dropsSlots(r, cut)
-	err := r.jobs.call(func() (err error) {
+	check := func() (err error) {
 		endangered, err = m.Endangered(ctx, &p.root, cut.Objects())
 		if !endangered && err == nil && dropsSlots {
 			endangered, err = m.EndangeredBySplit(ctx, &p.root, cut.MovedSlots())
@@ -217,7 +221,11 @@ func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cu
 			endangered, err = m.EndangeredWithoutRoot(ctx, r.ID(), cut.Claim(), cut.Objects())
 		}
 		return err
-	})
+	}
+	err := r.jobs.call(check)
+	for i := 1; i < lossChecks && endangered; i++ {
+		err = r.jobs.call(check)
+	}
 	if !endangered {
 		return err
 	}

@@ -46,6 +46,7 @@ type world struct {
 	rewrite  time.Duration // from the next restart on
 	pacer    *pacer.Pacer  // likewise
 	pause    atomic.Int64  // before each Get and Put of the flusher
+	denials  atomic.Int32  // so many of the flusher's next probes get a false "not found"
 	requests int           // for backups
 
 	violations *invariants.Violations
@@ -71,11 +72,15 @@ func (s *written) add(data []byte) {
 // slow is the world's object store as the flusher sees it.
 type slow struct {
 	*dirstore.Store
-	pause *atomic.Int64
+	pause   *atomic.Int64
+	denials *atomic.Int32
 }
 
 func (s slow) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
 	time.Sleep(time.Duration(s.pause.Load()))
+	if len(dst) == 1 && s.denials.Add(-1) >= 0 {
+		return 0, objstore.ErrNotFound
+	}
 	return s.Store.Get(ctx, key, dst, offset)
 }
 
@@ -103,7 +108,7 @@ func newWorld(t tester) *world {
 }
 
 // restart begins with another flusher, as another node would.
-func (w *world) restart(t tester) { w.restartOn(t, slow{w.store, &w.pause}) }
+func (w *world) restart(t tester) { w.restartOn(t, slow{w.store, &w.pause, &w.denials}) }
 
 func (w *world) restartOn(t tester, store objstore.Store) {
 	if w.stop != nil {

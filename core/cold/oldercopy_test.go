@@ -275,3 +275,16 @@ func TestGateRemembersTheAcceptedLossOfAChild(t *testing.T) {
 		w.wantObject(t, shared, false)
 	})
 }
+
+func TestAFalseNotFoundLeavesNoBackup(t *testing.T) {
+	inWorlds(t, []string{"one denial"}, func(t *testing.T, w *world, _ string) {
+		w.stored(t, "v1/a")
+		w.denials.Store(1)
+		w.stored(t, "v1/b")
+		w.stored(t, "v1/c")
+		ids, err := manifest.Backups(t.Context(), w.store, 1)
+		if len(ids) > 0 || err != nil || w.denials.Load() > 0 {
+			t.Errorf("backups: %v, %v; %d denials are left", ids, err, w.denials.Load())
+		}
+	})
+}

@@ -65,7 +65,7 @@ func TestDeletionsKeepUpWithTheLoadThatIsAccepted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
-		w.restartWith(t, slowDeletes{slow{w.store, &w.pause}}, testInterval)
+		w.restartWith(t, slowDeletes{slow{w.store, &w.pause, &w.denials}}, testInterval)
 		refused, backlog, checkpoints := 0, 0, w.flusher.Stats().Checkpoints
 		for i := range 90 {
 			name := stream.Name(fmt.Sprint("v1/s", i))
@@ -85,7 +85,7 @@ func TestManyDeletionsDoNotDelayCheckpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
-		w.restartWith(t, slowDeletes{slow{w.store, &w.pause}}, testInterval)
+		w.restartWith(t, slowDeletes{slow{w.store, &w.pause, &w.denials}}, testInterval)
 		w.create("v1/old", "begin")
 		for i := range 100 {
 			w.append("v1/old", record(i, 10_000))
@@ -145,7 +145,7 @@ func TestGroupsTakeTurnsAtCompaction(t *testing.T) {
 		defer func() { w.stop() }()
 		w.stop()
 		w.flusher = cold.NewFlusher(cold.Options{
-			Store: slow{w.store, &w.pause}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
+			Store: slow{w.store, &w.pause, &w.denials}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
 			CompactedBytes: func(uint32) int { return 10_000 }, Manifest: &cold.Manifest{Interval: testInterval},
 		})
 		w.flusher.Claimed(w.store, testStore)
