@@ -76,6 +76,10 @@ type NodeScrub struct {
 	Holders      []string     `json:"holders,omitempty"`       // descriptions of what else keeps deleted bytes
 
 	Forks map[string][]string `json:"forks,omitempty"` // of ScrubFiles, once done: those in its replicas, by source
+
+	// Versions says whether its store keeps old versions of deleted objects, once ScrubFiles is done.
+	// It is nil if the store did not answer, or the node runs release 0.7 or earlier.
+	Versions *bool `json:"versions,omitempty"`
 }
 
 // GroupScrub is the progress of ScrubObjects in a group, and what still holds deleted bytes there.

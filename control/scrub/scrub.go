@@ -29,6 +29,8 @@ const (
 	stepCall = rpc.JSON[admin.ScrubRequest, admin.NodeScrub](rpc.Scrub)
 	// callTimeout bounds the wait for a member's answer.
 	callTimeout = 5 * time.Second
+	// versionsTimeout bounds the test of whether the store keeps old versions.
+	versionsTimeout = 10 * time.Second
 	// maxJobs bounds the requests that a node remembers. A forgotten one starts again when it is repeated.
 	maxJobs = 16
 )
@@ -86,12 +88,13 @@ type Service struct {
 
 // job is one step of one scrub. Service.mu guards it.
 type job struct {
-	request admin.ScrubRequest
-	objects func() []cold.ScrubReport // progress of admin.ScrubObjects
-	cancel  context.CancelFunc        // of an attempt at admin.ScrubFiles; nil between attempts
-	forks   map[string][]string       // of request.Sources, once done
-	done    bool
-	err     error // of the last attempt
+	request  admin.ScrubRequest
+	objects  func() []cold.ScrubReport // progress of admin.ScrubObjects
+	cancel   context.CancelFunc        // of an attempt at admin.ScrubFiles; nil between attempts
+	forks    map[string][]string       // of request.Sources, once done
+	versions *bool                     // see admin.NodeScrub.Versions
+	done     bool
+	err      error // of the last attempt
 }
 
 // Start returns a Service that answers other members, and runs the regular scrubs of the journal
@@ -176,7 +179,7 @@ func (s *Service) step(r admin.ScrubRequest) admin.NodeScrub {
 		}
 		return status
 	}
-	status.Done, status.Forks = j.done, j.forks
+	status.Done, status.Forks, status.Versions = j.done, j.forks, j.versions
 	if j.err != nil {
 		status.Waiting = j.err.Error()
 	}
@@ -210,9 +213,15 @@ func (s *Service) attempt(j *job) {
 		if err == nil { // the replicas are up to date now
 			forks, err = s.options.Scrubber.Forks(j.request.Sources)
 		}
+		var versions *bool
+		if err == nil {
+			asking, stop := context.WithTimeout(ctx, versionsTimeout)
+			defer stop()
+			versions = s.options.Stores.KeepsVersions(asking)
+		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		j.cancel, j.forks, j.done, j.err = nil, forks, err == nil, err
+		j.cancel, j.forks, j.versions, j.done, j.err = nil, forks, versions, err == nil, err
 	})
 }
 

@@ -372,6 +372,23 @@ func (m *Manager) Unscrubbed() (holders []string) {
 	return holders
 }
 
+// KeepsVersions reports whether the current store may have old versions of deleted objects. It
+// returns nil if that is unknown.
+func (m *Manager) KeepsVersions(ctx context.Context) *bool {
+	if !m.options.Store.Shared() {
+		return new(false)
+	}
+	if m.versioned == nil || !m.Writable() {
+		return nil
+	}
+	keeps, err := m.versioned.KeepsVersions(ctx)
+	if err != nil {
+		m.options.Log.Warn("cannot tell whether the object store keeps old versions", "error", err)
+		return nil
+	}
+	return &keeps
+}
+
 // SharedURL returns the URL of the current store if other members can find all of this node's
 // objects there, and "" otherwise. It may be called at any time.
 func (m *Manager) SharedURL() string {

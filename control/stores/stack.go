@@ -60,8 +60,9 @@ type Stack struct {
 	Monitor *observed.Store   // reports health; nil for a volatile store, and at an edge without one
 	Auditor audit.Auditor     // is notified of missing objects and write conflicts
 
-	options Options
-	closers []func()
+	options   Options
+	closers   []func()
+	versioned objstore.VersionKeeper // the current store, if it can tell
 }
 
 // Location returns where the current store is.
@@ -107,6 +108,9 @@ func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects obj
 	}
 	defer s.OnClose(store.Close) // after the cache
 	current := l.URL == s.options.Store.URL
+	if current {
+		s.versioned, _ = store.(objstore.VersionKeeper)
+	}
 	documents = store
 	if !l.Shared() {
 		documents = directory{store, ask.NewDisk(directoryTimeout)}

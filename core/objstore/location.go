@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -63,4 +64,11 @@ func (l Location) Parse() (s3Bucket, path string, err error) {
 type Opened interface {
 	Conditional
 	Close()
+}
+
+// VersionKeeper is a store that may keep old versions of the objects that are replaced or deleted.
+type VersionKeeper interface {
+	// KeepsVersions reports whether the store keeps them, or has done so and may still have some.
+	// It writes an object under check/ and deletes it.
+	KeepsVersions(ctx context.Context) (bool, error)
 }

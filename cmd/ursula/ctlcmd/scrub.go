@@ -32,7 +32,7 @@ without waiting for --cold-grace, rewrites the journal and the Raft snapshots of
 Live streams and named backups are not changed.
 
 It then lists what still holds deleted bytes, such as forks, named backups and nodes that are offline, and exits with 1 if
-there is anything.
+there is anything. Old versions in a versioned S3 bucket keep deleted bytes too; that is a warning, and no error.
 
 A group that needs a missing object deletes nothing, because an unreferenced object may have the last copy of the bytes.
 --accept-loss ends that hold.`,
@@ -69,16 +69,41 @@ A group that needs a missing object deletes nothing, because an unreferenced obj
 }
 
 func printScrub(w io.Writer, r *admin.ScrubResult) error {
-	holders := scrubHolders(r)
+	holders, versions := scrubHolders(r), oldVersions(r.Nodes)
 	if len(holders) == 0 {
-		_, err := fmt.Fprintln(w, "No file of a node and no object in the store holds bytes that were deleted before this command.")
+		objects := "object"
+		if versions != "" {
+			objects = "current object"
+		}
+		_, err := fmt.Fprintf(w, "No file of a node and no %s in the store holds bytes that were deleted before this command.\n%s", objects, versions)
 		return err
 	}
 	fmt.Fprintln(w, "Deleted bytes may still be held by:")
 	for _, h := range holders {
 		fmt.Fprintln(w, "  "+h)
 	}
+	fmt.Fprint(w, versions)
 	return errors.New("deleted bytes remain; remove what holds them and run the command again")
+}
+
+// oldVersions returns a line about the old versions in the store, or "" if it has none. They are no
+// error, because no scrub can remove them, and repeating the command would never succeed.
+func oldVersions(nodes []admin.NodeScrub) string {
+	var unsure []string
+	for _, n := range nodes {
+		switch {
+		case n.Versions != nil && *n.Versions:
+			return "warning: the S3 bucket has versioning, or has had it: old versions hold the deleted bytes " +
+				"until a lifecycle rule or an operator removes them.\n"
+		case n.Versions == nil && n.Done:
+			unsure = append(unsure, n.Node)
+		}
+	}
+	if len(unsure) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("warning: if the store is an S3 bucket with versioning, old versions hold the deleted bytes. "+
+		"The nodes %v cannot tell: they run an earlier release, or the store did not answer.\n", unsure)
 }
 
 // scrubHolders describes everything that still holds deleted bytes, one line each.

@@ -20,3 +20,21 @@ func TestAScrubSucceedsOnlyIfNoDigestHasTrimmedBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestAScrubClaimsOnlyWhatItKnowsOfVersions(t *testing.T) {
+	for want, versions := range map[string][]*bool{
+		"no object in the store":        {new(false), new(false)},
+		"has versioning, or has had it": {nil, new(true)},
+		"nodes [n] cannot tell":         {new(false), nil},
+	} {
+		var result admin.ScrubResult
+		for _, v := range versions {
+			result.Nodes = append(result.Nodes, admin.NodeScrub{Node: "n", Done: true, Versions: v})
+		}
+		var out strings.Builder
+		err := printScrub(&out, &result)
+		if got := out.String(); err != nil || !strings.Contains(got, want) || strings.Contains(got, "warning") == strings.Contains(got, "no object") {
+			t.Errorf("%q, %v; want %q", got, err, want)
+		}
+	}
+}

@@ -40,9 +40,13 @@ type Store struct {
 	region    atomic.Pointer[string] // of the bucket, as far as it is known
 	custom    bool                   // an endpoint is configured, so the store may not be AWS
 	etags     atomic.Int32           // the etagForm that the store accepts in If-Match
+	versioned atomic.Bool            // a deletion has left a marker; versioning can never be turned off again
 }
 
-var _ objstore.Conditional = (*Store)(nil)
+var (
+	_ objstore.Conditional   = (*Store)(nil)
+	_ objstore.VersionKeeper = (*Store)(nil)
+)
 
 // Open returns a Store without sending a request.
 func Open(ctx context.Context, o Options) (*Store, error) { return open(ctx, o, defaultNetwork()) }

@@ -90,6 +90,9 @@ func (b *Store) Delete(ctx context.Context, key string) error {
 		out, err = inRegion(ctx, b, func(region option) (*s3.DeleteObjectOutput, error) { return b.client.DeleteObject(ctx, in, region) })
 		return err
 	})
+	if err == nil && (aws.ToBool(out.DeleteMarker) || isVersion(out.VersionId)) {
+		b.versioned.Store(true)
+	}
 	switch {
 	case code(err) == noSuchKey, err == nil && confirmsDeletion(out):
 		return nil
@@ -102,6 +105,23 @@ func (b *Store) Delete(ctx context.Context, key string) error {
 	}
 	return cmp.Or(err, translateError(ctx, "delete", key, fmt.Errorf("%w: the object is still there", errNotS3)))
 }
+
+// KeepsVersions implements objstore.VersionKeeper, without the permission to ask for the bucket's
+// settings. A deletion leaves a marker if versioning is enabled, and also if it is suspended.
+func (b *Store) KeepsVersions(ctx context.Context) (bool, error) {
+	if b.versioned.Load() {
+		return true, nil
+	}
+	retrying, scratch := &Retrying{Opened: b}, objstore.NewScratch()
+	retrying.answered.Store(true)
+	err := retrying.Put(ctx, scratch.Key(), []byte("versions"))
+	if err == nil {
+		err = retrying.Do(ctx, func() error { return scratch.Remove(ctx, b) })
+	}
+	return b.versioned.Load(), err
+}
+
+func isVersion(id *string) bool { return aws.ToString(id) != "" && *id != nullVersion }
 
 // etagForm is how If-Match spells an ETag. HTTP demands quotes, but DigitalOcean Spaces and some
 // versions of Ceph answer 412 unless they are left out. Another store might ignore a header
