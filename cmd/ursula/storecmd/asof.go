@@ -87,7 +87,13 @@ func (p *storeAsOf) review(ctx context.Context, w io.Writer, partial bool) error
 	if err := p.checkReach(id.FirstKeys()...); err != nil {
 		return err
 	}
-	outdated, err := p.outdatedGroups(ctx, id.Groups)
+	beat, _, err := manifest.ReadHeartbeat(ctx, &p.store)
+	if leftToRestore(err) {
+		beat = new(manifest.Heartbeat)
+	} else if err != nil {
+		return err
+	}
+	outdated, err := p.outdatedGroups(ctx, beat, id.Groups)
 	switch {
 	case err != nil:
 		return err
@@ -97,7 +103,11 @@ func (p *storeAsOf) review(ctx context.Context, w io.Writer, partial bool) error
 	case len(outdated) > 0:
 		fmt.Fprintf(w, "lost: the last checkpoints of the groups %v, which go back to older ones\n", outdated)
 	}
-	return p.printAges(ctx, w)
+	roots, err := p.printAges(ctx, w)
+	if err == nil {
+		printOmissions(w, roots, max(id.Groups, len(beat.Groups)), beat, p.at.Sub(p.view.Changed(manifest.HeartbeatKey)))
+	}
+	return err
 }
 
 // leftToRestore reports whether an error is damage, which the restore repairs or reports.
@@ -122,13 +132,7 @@ func (p *storeAsOf) checkReach(keys ...string) error {
 
 // outdatedGroups returns the groups of which the heartbeat knows a newer root than the view has. S3 does not promise to
 // remove expired versions in order. initial is the number of groups before any split.
-func (p *storeAsOf) outdatedGroups(ctx context.Context, initial int) (groups []int, _ error) {
-	beat, _, err := manifest.ReadHeartbeat(ctx, &p.store)
-	if leftToRestore(err) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
+func (p *storeAsOf) outdatedGroups(ctx context.Context, beat *manifest.Heartbeat, initial int) (groups []int, _ error) {
 	for g, status := range beat.Groups {
 		root, err := manifest.ReadRoot(ctx, &p.store, uint32(g))
 		if err != nil && !leftToRestore(err) {
@@ -144,13 +148,14 @@ func (p *storeAsOf) outdatedGroups(ctx context.Context, initial int) (groups []i
 }
 
 // printAges prints how old each group's checkpoint was at the time. That counts from its last change, because a new
-// leader writes the root again without a new checkpoint.
-func (p *storeAsOf) printAges(ctx context.Context, w io.Writer) error {
+// leader writes the root again without a new checkpoint. It returns the roots, nil for a damaged one.
+func (p *storeAsOf) printAges(ctx context.Context, w io.Writer) (map[int]*manifest.Root, error) {
+	roots := make(map[int]*manifest.Root)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "GROUP\tAGE OF ITS CHECKPOINT AT %s\n", p.at.Format(time.RFC3339))
 	for object, err := range p.view.List(ctx, "g") {
 		if err != nil {
-			return err
+			return nil, err
 		}
 		g, ok := manifest.ParseRootKey(object.Key)
 		if !ok {
@@ -158,8 +163,9 @@ func (p *storeAsOf) printAges(ctx context.Context, w io.Writer) error {
 		}
 		root, err := manifest.ReadRoot(ctx, &p.store, g)
 		if err != nil && !leftToRestore(err) {
-			return err
+			return nil, err
 		}
+		roots[int(g)] = root
 		age := "-"
 		if err == nil && root.Cut != 0 {
 			age = max(0, p.at.Sub(time.UnixMilli(root.Cut))).Round(time.Second).String()
@@ -167,5 +173,5 @@ func (p *storeAsOf) printAges(ctx context.Context, w io.Writer) error {
 		fmt.Fprintf(table, "%d\t%s\n", g, age)
 	}
 	fmt.Fprintln(table)
-	return table.Flush()
+	return roots, table.Flush()
 }

@@ -103,6 +103,9 @@ func (v *View) getObject(ctx context.Context, key string, part *string) (*s3.Get
 // that of the view. It is zero if there is none.
 func (v *View) Oldest(key string) time.Time { return v.histories[key].oldest }
 
+// Changed returns the time of a key's last change before that of the view, or zero.
+func (v *View) Changed(key string) time.Time { return v.histories[key].last.time }
+
 // List implements objstore.Store, without a request.
 func (v *View) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
 	return func(yield func(objstore.Object, error) bool) {
