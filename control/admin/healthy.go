@@ -191,6 +191,9 @@ func HealthProblems(h placement.Health) (problems []string) {
 	if h.Store == placement.StoreFailing {
 		add("the object store has been failing since %s: %s", utc(h.FailingSince), h.StoreError)
 	}
+	if h.HeartbeatFailing && h.Store != placement.StoreFailing && h.Store != placement.StoreRecovering {
+		add("the heartbeat cannot be written (see the log): the object store may limit the versions of a key")
+	}
 	if h.Late() {
 		add("the oldest change that is not in the object store is %v old", time.Duration(h.Lag)*time.Second)
 	}

@@ -33,10 +33,12 @@ func TestProblemsDoNotStopARollout(t *testing.T) {
 		"the object store has been failing since 2020-01-02T03:04:05Z: denied  [2J": {
 			Store: placement.StoreFailing, FailingSince: then, StoreError: "denied\n\x1b[2J",
 		},
-		"the oldest change that is not in the object store is 15m1s old": {Lag: 901, LagLimit: 900},
-		"missing or damaged objects: a.cold and 2 more":                  {MissingObjects: placement.Damage{Count: 3, First: "a.cold"}},
-		"missing or damaged objects: 3":                                  {MissingObjects: placement.Damage{Count: 3}},
-		"missing or damaged manifest roots: root.json":                   {DamagedRoots: placement.Damage{Count: 1, First: "root.json"}},
+		"the oldest change that is not in the object store is 15m1s old":                                  {Lag: 901, LagLimit: 900},
+		"missing or damaged objects: a.cold and 2 more":                                                   {MissingObjects: placement.Damage{Count: 3, First: "a.cold"}},
+		"the heartbeat cannot be written (see the log): the object store may limit the versions of a key": {HeartbeatFailing: true},
+
+		"missing or damaged objects: 3":                {MissingObjects: placement.Damage{Count: 3}},
+		"missing or damaged manifest roots: root.json": {DamagedRoots: placement.Damage{Count: 1, First: "root.json"}},
 		`the TLS certificate "CN=a" (cluster) expired at 2020-01-02T03:04:05Z`: {
 			Certificate: placement.Certificate{Use: "cluster", Subject: "CN=a", Expires: then, Expiring: true},
 		},

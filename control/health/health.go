@@ -52,6 +52,9 @@ type Node struct {
 	Audit     audit.Options           // without Every and Log
 	Obstacles func() []string         // the documents in the store that would stop the next start; optional
 	Interval  time.Duration           // between checkpoints
+
+	AutomaticBackups func() int64 // of the groups that the node leads
+	HeartbeatFailing func() bool  // see heartbeat.Reporter.Failing
 }
 
 // Monitor reports the health of one server. Its methods may be called concurrently.
@@ -108,6 +111,7 @@ func (m *Monitor) Health() placement.Health {
 	var h placement.Health
 	if n := m.options.Node; n != nil {
 		h = n.Health()
+		h.AutomaticBackups, h.HeartbeatFailing = n.AutomaticBackups(), n.HeartbeatFailing()
 	}
 	h.Store, h.Certificate = placement.StoreOK, m.options.Certificate(time.Now())
 	h.UnusableFiles = strings.Join(slices.Concat(m.options.UnusableFiles(), m.obstacles()), "; ")

@@ -61,6 +61,9 @@ func (h Health) Notes() (notes []string) {
 	if h.Store == StoreFailing || h.Store == StoreRecovering {
 		notes = append(notes, "object store "+string(h.Store))
 	}
+	if h.AutomaticBackups > 0 { // no problem, because scripts wait for a healthy status after a restore
+		notes = append(notes, "an automatic backup keeps old objects: see ursula ctl backup list")
+	}
 	return notes
 }
 

@@ -31,6 +31,11 @@ type Health struct {
 	DamagedRoots   Damage      `json:"damaged_roots,omitzero"`   // damaged or missing objects that describe checkpoints
 	Certificate    Certificate `json:"certificate,omitzero"`     // the certificate that needs attention first
 
+	// AutomaticBackups counts the backups that a loss or a restore has left in the groups that this member leads.
+	AutomaticBackups int64 `json:"automatic_backups,omitempty"`
+	// HeartbeatFailing means that this member should write the store's heartbeat, and keeps failing to.
+	HeartbeatFailing bool `json:"heartbeat_failing,omitempty"`
+
 	// UnusableFiles names the files and secrets that could prevent a restart. The text is only for display.
 	UnusableFiles string `json:"unusable_files,omitempty"`
 }

@@ -357,6 +357,8 @@ type FlushStats struct {
 	DamagedBackups stats.Counter
 	NewestBackup   stats.Counter // Unix time of the newest complete backup, or 0
 	BackupAge      stats.Counter // its age in seconds, at least 1; 0 if there is none
+
+	AutomaticBackups stats.Counter // likewise a gauge; see deletion.IsAutomatic
 }
 
 // Stats returns the current values of the Flusher's counters.

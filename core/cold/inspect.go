@@ -329,6 +329,7 @@ func (in *inspector) measure() {
 	var missing, groups int
 	var newest int64
 	whole, damaged := make(map[manifest.BackupID]int), make(map[manifest.BackupID]bool)
+	automatic := make(map[manifest.BackupID]bool)
 	in.complete = make(map[manifest.BackupID]bool)
 	for _, r := range in.replicas.all {
 		for parts, complete := range r.gate.Findings().Complete {
@@ -338,6 +339,9 @@ func (in *inspector) measure() {
 			missing, groups = missing+r.gate.Hold(), groups+1
 		}
 		for id, b := range r.gate.Findings().Backups {
+			if deletion.IsAutomatic(id) {
+				automatic[id] = true
+			}
 			if b.Damaged {
 				damaged[id] = true
 			} else if r.inspection.backups[id] != 0 && !deletion.IsSaved(id) {
@@ -352,5 +356,6 @@ func (in *inspector) measure() {
 	}
 	in.count.Missing.Store(int64(missing))
 	in.count.DamagedBackups.Store(int64(len(damaged)))
+	in.count.AutomaticBackups.Store(int64(len(automatic)))
 	in.count.NewestBackup.Store(newest)
 }

@@ -239,6 +239,14 @@ func TestGateSavesTheRootsOfAnOlderCopy(t *testing.T) {
 		if len(parts) != 2 || len(parts[0])+len(parts[1]) != 20 || !deletion.IsSaved(w.group.Backups()[0].BackupID) {
 			t.Errorf("the backups have %q", parts)
 		}
+		if got := w.flusher.Stats().AutomaticBackups; got != 1 {
+			t.Errorf("%d automatic backups are counted, want 1", got)
+		}
+		w.dropBackups()
+		pass(time.Minute)
+		if got := w.flusher.Stats().AutomaticBackups; got != 0 {
+			t.Errorf("%d automatic backups are counted after their deletion", got)
+		}
 	})
 }
 

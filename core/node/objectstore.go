@@ -34,6 +34,8 @@ type Cold struct {
 	Audit     audit.Options   // the caller adds Every, Log, Self and Own
 	AllGroups audit.Cluster   // for audit.List
 	Obstacles func() []string // see fence.Guard.Obstacles; nil without a manifest
+
+	AutomaticBackups func() int64 // see cold.FlushStats
 }
 
 // objectStore connects the node's groups to the packages below core/cold.
@@ -88,6 +90,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		flushing.Groups = s.Count
 	}
 	s.flusher = cold.NewFlusher(flushing)
+	s.AutomaticBackups = func() int64 { return int64(s.flusher.Stats().AutomaticBackups) }
 	s.Groups = s
 	s.Audit = audit.Options{Groups: s, Objects: objects, Roots: s.roots, CatchUp: Catalog{s.groups}.CatchUp, Notes: s}
 	if o.Cluster != nil {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 	"ursula/core/storage/datadir"
@@ -273,7 +274,7 @@ func (p *Plan) noteOutdatedRoots(ctx context.Context, c *choice) error {
 }
 
 // keptName is the name of the backup in which a restore keeps the state of an epoch that it does not continue.
-func keptName(epoch uint64) string { return fmt.Sprintf("before-restore-%d", epoch) }
+func keptName(epoch uint64) string { return fmt.Sprint(deletion.ReplacedPrefix, epoch) }
 
 // nameKept sets Report.Kept if the store's roots may have something that the new cluster lacks. Lost objects count if a
 // survivor's state replaces a root, which may have the same bytes in other objects.

@@ -269,6 +269,13 @@ groups:
         annotations:
           summary: "A named backup cannot be restored in full."
           runbook: docs/operate/troubleshooting.md#a-backup-is-damaged-or-old
+      - alert: UrsulaAutomaticBackup
+        expr: max by (cluster) (ursula_backups_automatic) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A loss or a restore has left a backup, which keeps deleted bytes until you delete it."
+          runbook: docs/operate/troubleshooting.md#an-automatic-backup-exists
       - alert: UrsulaBackupOld
         expr: max by (cluster) (ursula_backup_age_seconds) > 8 * 86400
         for: 1h

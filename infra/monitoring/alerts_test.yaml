@@ -116,6 +116,18 @@ tests:
         exp_samples:
           - {labels: '{instance="filling"}', value: 1}
 
+  - name: an automatic backup is reported once for its cluster, until it is deleted
+    interval: 1m
+    input_series:
+      - {series: 'ursula_backups_automatic{cluster="kept", instance="a"}', values: "1x20"}
+      - {series: 'ursula_backups_automatic{cluster="kept", instance="b"}', values: "1x20"}
+      - {series: 'ursula_backups_automatic{cluster="deleted", instance="c"}', values: "1x16 0x3"}
+    promql_expr_test:
+      - expr: sum by (cluster) (ALERTS{alertname="UrsulaAutomaticBackup", alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{cluster="kept"}', value: 1}
+
   - name: a Prometheus without any server says so
     interval: 1m
     alert_rule_test:

@@ -171,6 +171,8 @@ func coldMetrics() []metricDef {
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.Missing) }},
 		{"ursula.backups.damaged", "{backup}", false, "Named backups that are damaged in a group that this node leads.",
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.DamagedBackups) }},
+		{"ursula.backups.automatic", "{backup}", false, "Backups that a loss or a restore has left in a group that this node leads.",
+			func(s *Snapshot) int64 { return int64(s.Node.Flush.AutomaticBackups) }},
 		{"ursula.backup.age", "s", false, "Age of the newest complete backup that is undamaged in the groups that this node leads; 0 without one.",
 			func(s *Snapshot) int64 { return int64(s.Node.Flush.BackupAge) }},
 	}

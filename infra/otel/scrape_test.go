@@ -84,6 +84,7 @@ func TestReleasedMetricsComeFromTheirFields(t *testing.T) {
 		"ursula_sweep_overdue":                    f.Overdue,
 		"ursula_cold_missing_objects":             f.Missing,
 		"ursula_backups_damaged":                  f.DamagedBackups,
+		"ursula_backups_automatic":                f.AutomaticBackups,
 		"ursula_backup_age_seconds":               f.BackupAge,
 		"ursula_health_problems":                  h.Problems,
 		"ursula_store_failing":                    h.StoreFailing,

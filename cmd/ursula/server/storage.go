@@ -108,6 +108,7 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 	s.startMonitor(&health.Node{
 		Replicas: n.Host(), Leaders: groups, Directory: n.Directory(), Health: s.watchdog.Health,
 		Audit: audited, Obstacles: parts.Obstacles, Interval: s.config.Cold.Interval,
+		AutomaticBackups: parts.AutomaticBackups, HeartbeatFailing: parts.Heartbeat.Failing,
 	}, status)
 	scrubs := scrub.Start(scrub.Options{Self: s.config.Cluster.NodeID, Scrubber: node.NewScrubber(n), Groups: n.Groups, Stores: s.stores, Cluster: peers})
 	s.onStop(stopScrub, scrubs.Close)

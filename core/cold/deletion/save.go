@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,6 +27,17 @@ const (
 
 // IsSaved reports whether a backup was created by SaveRoots.
 func IsSaved(id manifest.BackupID) bool { return id.Name == savedPrefix+id.Request }
+
+// ReplacedPrefix begins the name of the backup in which a restore keeps the state that it replaces.
+const ReplacedPrefix = "before-restore-"
+
+// IsAutomatic reports whether SaveRoots or a restore has created a backup. No rotation of the
+// operator's knows such a backup, so it keeps deleted bytes until someone notices it.
+func IsAutomatic(id manifest.BackupID) bool {
+	rest, replaced := strings.CutPrefix(id.Name, ReplacedPrefix)
+	epoch, _, _ := strings.Cut(rest, "-") // a renamed one ends with its time
+	return IsSaved(id) || replaced && epoch != "" && strings.Trim(epoch, "0123456789") == ""
+}
 
 // Endangered reports whether a root must be saved before it is replaced by a state that references the given sorted objects. That is so
 // if one of them is missing, and the root does not need it. Even a root that lacks other objects may be the only reference to some bytes.

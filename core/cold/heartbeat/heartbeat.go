@@ -13,6 +13,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ursula/core/base/ask"
@@ -75,7 +76,16 @@ type Reporter struct {
 	Fence Fence
 	Every time.Duration
 	Log   *slog.Logger
+
+	failing atomic.Bool
 }
+
+// failingAfter is for how long writes must have failed before that is reported.
+const failingAfter = 2 * manifest.HeartbeatEvery
+
+// Failing reports whether this node leads group 0, and has failed to write several heartbeats in a
+// row. The store may refuse only that key, and so seem healthy. It may be called concurrently.
+func (r *Reporter) Failing() bool { return r.failing.Load() }
 
 const statusesCall = rpc.JSON[rpc.None, Statuses](rpc.Statuses)
 
@@ -99,7 +109,8 @@ func (r *Reporter) Run(ctx context.Context, id manifest.StoreIdentity) {
 	w := manifest.NewHeartbeatWriter(r.Store, id)
 	next := time.NewTicker(r.Every)
 	defer next.Stop()
-	for failed := false; ; {
+	var failedSince time.Time
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -108,11 +119,16 @@ func (r *Reporter) Run(ctx context.Context, id manifest.StoreIdentity) {
 		}
 		if term := r.Term(); term != 0 {
 			err := r.Fence.GuardHeartbeat(ctx, id, term, func() error { return r.write(ctx, w, term) })
-			if err != nil && !failed && ctx.Err() == nil {
+			if err == nil {
+				failedSince = time.Time{}
+			} else if failedSince.IsZero() && ctx.Err() == nil {
+				failedSince = time.Now()
 				r.Log.Warn("heartbeat of the manifest was not written; readers without nodes may refuse", "err", err)
 			}
-			failed = err != nil
+		} else {
+			failedSince = time.Time{}
 		}
+		r.failing.Store(!failedSince.IsZero() && time.Since(failedSince) >= failingAfter)
 	}
 }
 

@@ -26,8 +26,8 @@ func clusterFor(cores float64) Cluster {
 // TestProduction in integration/terraform compares their results, in the manual, with those outputs.
 const (
 	secretPoll    = 4  // seconds between two reads of a secret
-	serverMetrics = 18 // of each node, and of all edges together
-	nodeAlarms    = 18 // of each node
+	serverMetrics = 19 // of each node, and of all edges together
+	nodeAlarms    = 19 // of each node
 )
 
 // Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one capacity unit.

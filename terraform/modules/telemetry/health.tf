@@ -43,6 +43,14 @@ locals {
       minutes   = 15
       edges     = false
     }
+    "automatic-backup" = {
+      text      = "has a backup that a loss or a restore has left. See docs/operate/troubleshooting.md#an-automatic-backup-exists."
+      metric    = "ursula_backups_automatic"
+      direction = "above"
+      threshold = 0
+      minutes   = 15
+      edges     = false
+    }
     "damaged-root" = {
       text      = "found a damaged manifest root in the object store. A restore would fail."
       metric    = "ursula_store_damaged_roots"

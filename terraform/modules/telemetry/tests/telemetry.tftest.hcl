@@ -39,8 +39,8 @@ run "store_and_certificates" {
     store_lag_seconds = 60
   }
   assert {
-    condition     = length(aws_cloudwatch_metric_alarm.health) == 3 * 10 + 3
-    error_message = "Ten alarms for each node, and three for the edges."
+    condition     = length(aws_cloudwatch_metric_alarm.health) == 3 * 11 + 3
+    error_message = "Eleven alarms for each node, and three for the edges."
   }
   assert {
     condition     = alltrue([for alarm in aws_cloudwatch_metric_alarm.health : contains(local.metrics, alarm.metric_name) && contains(local.charts[*].title, alarm.metric_name)])
