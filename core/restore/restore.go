@@ -50,7 +50,7 @@ type Options struct {
 	Prefer string
 	// Partial accepts the losses that the report lists.
 	Partial bool
-	// Force takes the store over although its heartbeat shows a running cluster.
+	// Force takes the store over although its heartbeat or a root shows a running cluster.
 	Force bool
 	// Directory says that the store is a directory, which a member may have gone on using without a manifest.
 	Directory bool
@@ -104,7 +104,7 @@ var (
 	ErrNoStore = errors.New("no store has written there")
 	// ErrNotEmpty says that there is something in the new data directory.
 	ErrNotEmpty = errors.New("is not an empty directory")
-	// ErrAlive says that a cluster still writes the store's heartbeat.
+	// ErrAlive says that a cluster still writes the store's heartbeat or roots.
 	ErrAlive = errors.New("a running cluster uses the store")
 	// ErrMember says that a node may need objects in the store that its manifest does not list.
 	ErrMember = errors.New("a cluster member, or a node with --cold local, may still use the directory")
@@ -150,7 +150,7 @@ func (p *Plan) checkStopped(ctx context.Context) error {
 	if stoppedCleanly(ctx, p.store.backend, p.store.found) {
 		return nil
 	}
-	return awaitSilence(ctx, p.store.backend, p.options.Waiting)
+	return awaitSilence(ctx, p.store.backend, p.store.found, p.options.Waiting)
 }
 
 // Execute checks the plan and creates the data directory of a standalone node. After an error the directory is empty, and the restore can be

@@ -61,7 +61,11 @@ func Retire(ctx context.Context, b objstore.Conditional, beforeDelete func(to st
 		return "", err
 	}
 	if id, err := manifest.ReadIdentity(ctx, b); err != nil || !stoppedCleanly(ctx, b, id.Groups) {
-		if err := awaitSilence(ctx, b, nil); err != nil {
+		listed := &source{backend: b, id: id}
+		if err := listed.list(ctx); err != nil { // splits have added groups
+			return "", err
+		}
+		if err := awaitSilence(ctx, b, listed.found, nil); err != nil {
 			return "", err
 		}
 	}

@@ -171,7 +171,8 @@ func (b builder) build(ctx context.Context, sub *cobra.Command, store coldstore.
 func explain(err error) error {
 	switch {
 	case errors.Is(err, restore.ErrAlive):
-		return fmt.Errorf("%w, although the agents were told to stop their nodes: stop that node, and repeat the command", restore.ErrAlive)
+		return fmt.Errorf("%w, although the agents were told to stop their nodes: stop that node, and repeat the command. "+
+			"If it crashed while the store refused its heartbeats, wait 6 minutes", restore.ErrAlive)
 	case errors.Is(err, restore.ErrDiverged):
 		return fmt.Errorf("%w. For the directory of this machine, write --prefer %s; only ursula ctl recover has --to", err, preferDisk)
 	case errors.Is(err, restore.ErrNoStore):

@@ -65,8 +65,8 @@ Use it when the disks of all nodes are lost, or to go back to a named backup. If
 recover", which also keeps the appends that are not in the store yet.
 
 The new cluster takes the store over, which fences the old nodes. That is refused while a running cluster writes the store's
-heartbeat, and for a directory that a member has used. With --to, the new cluster continues in another store, and the old
-one stays as it is.
+heartbeat or checkpoints, and for a directory that a member has used. With --to, the new cluster continues in another
+store, and the old one stays as it is.
 
 With --as-of, each group goes back to its last checkpoint before that time, even if the objects have been deleted since.
 This needs an S3 bucket with versioning, and --to.
