@@ -180,7 +180,7 @@ func TestBackupsThatCannotBeUsed(t *testing.T) {
 		if err := deletion.BackupPart(t.Context(), copies, manifest.BackupID{Name: "b", Request: "r-b"}, 2); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := restore.Restore(t.Context(), copies, restore.Options{Node: o.Node, Backup: "b"}); !errors.Is(err, manifest.ErrNoBackup) {
+		if _, err := restore.Restore(t.Context(), copies, restore.Options{Node: o.Node, Backup: "b"}); !errors.Is(err, restore.ErrIncomplete) {
 			t.Errorf("restored a part of a backup: %v", err)
 		}
 		if _, err := restore.Restore(t.Context(), copies, restore.Options{Node: o.Node}); err == nil {

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,31 +14,96 @@ import (
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
+	"ursula/core/stream/slot"
 )
 
-// openBackup reads the newest complete backup of a name, or else the one with that datedName. If there is none and
-// orPartial is set, it reads the newest whose parts have all slots.
+// openBackup reads the newest complete backup of a name, or else the one with that datedName. If
+// orPartial is set, it reads what is left of a backup with a damaged part, and of the newest one
+// if none is complete.
 func (s *source) openBackup(ctx context.Context, name string, orPartial bool) error {
-	ids, err := manifest.Backups(ctx, s.backend, s.id.Groups)
+	ids, err := manifest.Backups(ctx, s.backend, 1)
 	if err != nil {
 		return err
 	}
 	dated := slices.DeleteFunc(slices.Clone(ids), func(id manifest.BackupID) bool { return datedName(id) != name })
 	named := slices.DeleteFunc(slices.Clone(ids), func(id manifest.BackupID) bool { return id.Name != name })
-	var partial *source
+	var withAllSlots, others []manifest.BackupID
 	for _, id := range slices.Backward(slices.Concat(dated, named)) {
-		if err := s.readParts(ctx, id); !errors.Is(err, complete.ErrLacksPart) {
+		switch err := s.readParts(ctx, id); {
+		case orPartial && errors.Is(err, manifest.ErrDamaged):
+			if failed := s.readRemains(ctx, id); !errors.Is(failed, complete.ErrLacksPart) {
+				return failed
+			}
+			return err
+		case !errors.Is(err, complete.ErrLacksPart):
+			return err
+		case len(s.lacks) > 0:
+			withAllSlots = append(withAllSlots, id)
+		default:
+			others = append(others, id)
+		}
+	}
+	if partial := slices.Concat(withAllSlots, others); orPartial && len(partial) > 0 {
+		if err := s.readRemains(ctx, partial[0]); !errors.Is(err, complete.ErrLacksPart) {
 			return err
 		}
-		if orPartial && partial == nil && len(s.lacks) > 0 {
-			partial = &source{backup: id, parts: s.parts, lacks: s.lacks}
-		}
-	}
-	if partial != nil {
-		s.backup, s.parts, s.lacks, s.roots = partial.backup, partial.parts, partial.lacks, s.rootsOf(partial.parts)
-		return s.divide()
 	}
 	return fmt.Errorf("%w: %s is not in the store, or lacks parts; %s", manifest.ErrNoBackup, name, otherBackups(ids, name))
+}
+
+// readRemains reads the readable parts of a backup. Slots that none of them has go to the groups
+// whose parts are lost, without streams. The error wraps complete.ErrLacksPart if no part is left,
+// or if the parts do not say whose the other slots are.
+func (s *source) readRemains(ctx context.Context, id manifest.BackupID) error {
+	parts, failures := make([]*manifest.BackupPart, s.found), make([]error, s.found)
+	err := eachGroup(s.found, func(g int) error {
+		parts[g], failures[g] = manifest.ReadBackup(ctx, s.backend, id, uint32(g))
+		if isDamage(failures[g]) {
+			return nil
+		}
+		return inPart(fmt.Sprint("group ", g), failures[g])
+	})
+	if err != nil {
+		return err
+	}
+	s.backup, s.parts = id, slices.DeleteFunc(parts, func(p *manifest.BackupPart) bool { return p == nil })
+	if len(s.parts) == 0 {
+		return complete.ErrLacksPart
+	}
+	s.lacks, s.roots, s.damagedParts = complete.Lacking(s.id, s.parts), s.rootsOf(s.parts), make(map[uint32]error)
+	for g, err := range failures {
+		if errors.Is(err, manifest.ErrDamaged) {
+			s.lacks, s.damagedParts[uint32(g)] = append(s.lacks, uint32(g)), err
+		}
+	}
+	s.lacks = slices.Compact(slices.Sorted(slices.Values(s.lacks)))
+	s.assignLostSlots()
+	if err := s.divide(); err != nil {
+		return fmt.Errorf("%w: %w", complete.ErrLacksPart, err)
+	}
+	return nil
+}
+
+// assignLostSlots gives each group without a part the slots that it began with, unless others have
+// all of them. Children come first, because they have taken slots from their parents.
+func (s *source) assignLostSlots() {
+	given, covered := make(map[uint32]*slot.Share), make(map[uint32]bool)
+	for _, part := range s.parts {
+		s.claim(part.Root.Group).EachSlot(func(of uint32) { covered[of] = true })
+		for _, child := range complete.Children(&part.Root) {
+			given[child.Group] = &child.Share
+		}
+	}
+	for _, g := range slices.Backward(s.lacks) {
+		for int(g) >= len(s.roots) {
+			s.roots = append(s.roots, &manifest.Root{Group: uint32(len(s.roots)), Share: new(slot.Share)})
+		}
+		s.id.ShareOf(g, given[g]).EachSlot(func(of uint32) {
+			if !covered[of] {
+				covered[of], s.roots[g].Share = true, given[g]
+			}
+		})
+	}
 }
 
 // fallback returns the dated name of the open backup if a newer one has the requested name, and otherwise "". openBackup
@@ -87,13 +153,20 @@ func (s *source) readParts(ctx context.Context, id manifest.BackupID) (err error
 	return err
 }
 
-// backups returns the backups whose objects a restored cluster keeps, by name and time: those whose parts have all slots.
-// One with a damaged part comes without parts.
+// backups returns the backups whose objects a restored cluster keeps, by name and time: those whose parts have all slots,
+// and the one that is restored. One with a damaged part comes without parts.
 func (s *source) backups(ctx context.Context) (all []*source, err error) {
-	found, err := manifest.Backups(ctx, s.backend, s.id.Groups)
+	minParts := s.id.Groups
+	if len(s.lacks) > 0 {
+		minParts = 1
+	}
+	found, err := manifest.Backups(ctx, s.backend, minParts)
 	for _, id := range found {
 		b := &source{backend: s.backend, id: s.id, found: s.found, sizes: s.sizes}
 		err := b.readParts(ctx, id)
+		if id == s.backup && isPartial(err) {
+			b.lacks = s.lacks
+		}
 		switch {
 		case err == nil, len(b.lacks) > 0, errors.Is(err, manifest.ErrDamaged):
 			all = append(all, b)
@@ -102,6 +175,11 @@ func (s *source) backups(ctx context.Context) (all []*source, err error) {
 		}
 	}
 	return all, err
+}
+
+// isPartial reports whether an error of readParts says that a part is missing or damaged.
+func isPartial(err error) bool {
+	return errors.Is(err, complete.ErrLacksPart) || errors.Is(err, manifest.ErrDamaged)
 }
 
 // keepBackups notes all backups of the store, so that the new store deletes nothing that they need. The restored state may be
@@ -119,6 +197,11 @@ func (s *source) keepBackups(ctx context.Context, next manifest.BackupID) error 
 		s.note(id, b.parts)
 		if len(b.lacks) > 0 { // or the new cluster would list it as complete
 			s.notes[0][i].BackupDamage = manifest.BackupDamage{Missing: len(b.lacks), FirstMissing: manifest.BackupKey(id, b.lacks[0])}
+			for g := range s.roots { // a lost part may be found again, and may name further groups
+				if !slices.ContainsFunc(b.parts, func(p *manifest.BackupPart) bool { return int(p.Root.Group) == g }) {
+					s.notes[g][i].To = s.bound()
+				}
+			}
 		}
 	}
 	return err
@@ -160,11 +243,20 @@ func (s *source) rename(ctx context.Context) error {
 // lostParts describes what a restore of the backup loses with the parts that it lacks.
 func (s *source) lostParts() (losses []error) {
 	for _, g := range s.lacks {
+		const settings = "the settings of the cluster and its buckets, and the buckets without streams"
 		what := "its state, which has no streams"
-		if g == 0 {
-			what = "the settings of the cluster and its buckets, and the buckets without streams"
+		switch hasSlots := !s.claim(g).Empty(); {
+		case hasSlots && g == 0:
+			what = "all of its streams, " + settings
+		case hasSlots:
+			what = "all of its streams"
+		case g == 0:
+			what = settings
+		case s.damagedParts[g] != nil && !slices.Contains(complete.Lacking(s.id, s.parts), g):
+			what = "any streams that it had" // the part that names its slots is lost too
 		}
-		losses = append(losses, fmt.Errorf("group %d: %s: %s: %w", g, what, manifest.BackupKey(s.backup, g), objstore.ErrNotFound))
+		why := cmp.Or(s.damagedParts[g], objstore.ErrNotFound)
+		losses = append(losses, fmt.Errorf("group %d: %s: %s: %w", g, what, manifest.BackupKey(s.backup, g), why))
 	}
 	return losses
 }

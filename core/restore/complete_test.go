@@ -48,13 +48,7 @@ func TestABackupNeedsThePartsOfGroupsWithoutSlots(t *testing.T) {
 				t.Errorf("copy without part %d: %v", g, err)
 			}
 			o := restore.Options{Node: s.options(t, faultfs.New()), Backup: "b"}
-			want := manifest.ErrNoBackup
-			if g == 0 || g == 4 {
-				want = restore.ErrIncomplete
-			} else {
-				o.Partial = true // does not help
-			}
-			if _, err := restore.Restore(t.Context(), s, o); !errors.Is(err, want) {
+			if _, err := restore.Restore(t.Context(), s, o); !errors.Is(err, restore.ErrIncomplete) {
 				t.Errorf("restore without part %d: %v", g, err)
 			}
 		}
@@ -97,4 +91,79 @@ func restorePartially(t *testing.T, s shared, lost ...int) (bytes uint64) {
 		bytes += g.Bytes
 	}
 	return bytes
+}
+
+// Group 1 has given half of its slots to group 3, and that half of them to group 4.
+func TestAPartialRestoreLosesOnlyTheStreamsOfLostParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const streams = 60
+		disk := faultfs.New()
+		s := on(t, disk)
+		n := open(t, s.options(t, faultfs.New()))
+		for i := range streams {
+			create(t, n, i)
+		}
+		for _, g := range []uint32{1, 3} {
+			split(t, n, g, false)
+			checkpoint()
+		}
+		backUp(t, n, "b")
+		closeNode(t, n)
+		whole, err := restore.Restore(t.Context(), s, restore.Options{Node: s.options(t, faultfs.New()), Backup: "b", To: newShared(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range []struct {
+			lost              []int
+			damaged, copy, to bool
+		}{
+			{lost: []int{0}}, {lost: []int{1}, to: true}, {lost: []int{3}, damaged: true}, {lost: []int{4}},
+			{lost: []int{0, 2, 3}, to: true}, {lost: []int{1, 3}, damaged: true, to: true}, {lost: []int{2}, copy: true, to: true},
+		} {
+			s, want := on(t, disk.KillClone()), streams
+			if from := s; c.copy {
+				s = newShared(t)
+				if _, err := restore.CopyBackup(t.Context(), from, s, "b"); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for _, g := range c.lost {
+				key := fmt.Sprintf("backups/b/r-b/g%05d.json", g)
+				err := s.Delete(t.Context(), key)
+				if c.damaged {
+					err = errors.Join(err, s.Put(t.Context(), key, []byte("{")))
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+				want -= whole.Groups[g].Streams
+			}
+			target, o := s, restore.Options{Backup: "b"}
+			if c.to {
+				target = newShared(t)
+				o.To = target
+			}
+			o.Node = target.options(t, faultfs.New())
+			if _, err := restore.Restore(t.Context(), s, o); !errors.Is(err, restore.ErrIncomplete) || !strings.Contains(err.Error(), "--partial") {
+				t.Errorf("%+v without --partial: %v", c, err)
+			}
+			o.Partial = true
+			report, err := restore.Restore(t.Context(), s, o)
+			if err != nil || len(report.Losses) != len(c.lost) {
+				t.Fatalf("%+v: %+v, %v", c, report, err)
+			}
+			n := open(t, o.Node)
+			checkpoint()
+			got := 0
+			for _, g := range report.Groups {
+				got += g.Streams
+			}
+			create(t, n, streams)
+			closeNode(t, n)
+			found, err := restore.Verify(t.Context(), target)
+			if err != nil || got != want || want == streams || c.to && len(found.Damage) > 0 {
+				t.Errorf("%+v: %d streams, want %d; %+v, %v", c, got, want, found, err)
+			}
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
@@ -154,7 +155,7 @@ func (p *Plan) whyLost(g uint32, o *origin) error {
 	case o.name != "":
 		return nil
 	case p.options.Backup != "":
-		if s := p.store; !s.claim(g).Empty() && awaitsCheckpoint(s.roots[g]) {
+		if s := p.store; !s.claim(g).Empty() && awaitsCheckpoint(s.roots[g]) && !slices.Contains(s.lacks, g) { // see lostParts
 			return errNoRoot
 		}
 	case p.present.unreadable[g] != nil:

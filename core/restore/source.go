@@ -31,10 +31,12 @@ type source struct {
 	added    []addedGroup            // the last groups of slots, which have no roots
 	backup   manifest.BackupID       // where the roots are from; zero: the last checkpoints
 	parts    []*manifest.BackupPart
-	lacks    []uint32                  // the groups whose parts are missing, if the others have all slots
+	lacks    []uint32                  // the groups whose parts are missing, if the others have all slots or readRemains has run
 	notes    map[int][]cold.BackupNote // of all backups, by group
 	shadowed []*source                 // backups that have the name of a newer one
 	term     uint64                    // the newest that is known of the old store
+
+	damagedParts map[uint32]error // why some of lacks cannot be read
 }
 
 // open reads the store's identity, and the current roots or those of a backup.
