@@ -385,6 +385,9 @@ func (c ledGroup) View(read func(*stream.Machine, int64)) {
 // Endings implements heartbeat.Group.
 func (c ledGroup) Endings() *heartbeat.Endings { return &c.ended }
 
+// Saved implements heartbeat.Group.
+func (c ledGroup) Saved() bool { return c.g.Engine.Replica().Stored().Oldest == 0 }
+
 // RequestCheckpoint implements heartbeat.Group.
 func (c ledGroup) RequestCheckpoint() {
 	c.urgent.Store(true)

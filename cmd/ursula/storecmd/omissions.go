@@ -27,12 +27,13 @@ func printOmissions(w io.Writer, roots map[int]*manifest.Root, groups int, beat 
 		if g < len(beat.Groups) && root.Store == beat.Store && root.Epoch == beat.Epoch {
 			status = beat.Groups[g]
 		}
+		saved := status.Saved && root.Applied >= status.Applied
 		switch age := beatAge + time.Duration(status.Age)*time.Millisecond; {
 		case root.Stopped && root.Term >= status.Term && age > staleStatus:
 			// The cluster had stopped, and this is its final checkpoint.
-		case root.Applied < status.Confirmed, root.Applied <= status.Applied && (status.New || len(status.Ended) > 0):
+		case !saved && root.Applied < status.Confirmed, root.Applied <= status.Applied && (status.New || len(status.Ended) > 0):
 			behind = append(behind, g)
-		case status.Confirmed == 0 || age > staleStatus:
+		case !saved && status.Confirmed == 0 || age > staleStatus:
 			unknown = append(unknown, g)
 		default:
 			unseen = max(unseen, age, time.Second)

@@ -13,7 +13,7 @@ func TestOmissionsNameTheGroups(t *testing.T) {
 		0: {Applied: 5}, 1: {Applied: 5}, 2: {Applied: 9}, 3: {Applied: 5}, 4: {Applied: 5}, 5: {Applied: 5, Epoch: 1}, 7: {Applied: 5},
 	}
 	beat := &manifest.Heartbeat{Groups: []manifest.GroupStatus{
-		{Applied: 5, Confirmed: 5},
+		{Applied: 5, Confirmed: 7, Saved: true},
 		{Applied: 5, Confirmed: 6},
 		{Applied: 5, Confirmed: 8, New: true}, // a checkpoint has followed
 		{Applied: 5, New: true},

@@ -43,6 +43,8 @@ type Group interface {
 	View(read func(m *stream.Machine, now int64))
 	Lineage() manifest.Lineage
 	Endings() *Endings
+	// Saved reports whether the last checkpoint has all changes that the replica has applied.
+	Saved() bool
 	// RequestCheckpoint asks for a checkpoint ahead of schedule.
 	RequestCheckpoint()
 }
@@ -205,6 +207,7 @@ func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 		if head := g.Lineage().Head(); head.Term == term { // otherwise head.Last belongs to another leader's term
 			s.Confirmed = head.Last
 		}
+		s.Saved = g.Saved()
 	} else if g.Endings().overflowed() {
 		g.RequestCheckpoint()
 	}

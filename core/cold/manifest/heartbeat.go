@@ -56,6 +56,9 @@ type GroupStatus struct {
 	// node uses it to detect a disk rollback: if the group's current log ends before this index, commands were
 	// lost. The root alone cannot reveal the loss of commands that are newer than the last checkpoint.
 	Confirmed uint64 `json:"confirmed,omitempty"`
+	// Saved means that the root had all changes up to Confirmed, because the later entries of the log
+	// were bookkeeping. Releases up to 0.7 never set it.
+	Saved bool `json:"saved,omitempty"`
 }
 
 // Ended tells readers not to rely on a stream's entry in a checkpoint. Usually the reason is that the stream has ended,
