@@ -167,11 +167,11 @@ func (c *copier) readObject(ctx context.Context, object uint64, ranges []coldobj
 	for _, p := range pieces {
 		r := &ranges[p.copied]
 		e, ok := index.Find(r.Name, p.offset)
-		// e may start before p, if the stream was trimmed after the object was written.
-		if !ok || e.From > p.from || e.To != p.to || e.Offset+p.from-e.From != p.offset {
+		// e may start before p, if the stream was trimmed after the object was written. A repair may have replaced either end.
+		if !ok || e.From > p.from || e.To < p.to || e.Offset+p.from-e.From != p.offset {
 			return fmt.Errorf("%w: [%d, %d) of %s in %s", ErrNoRange, p.from, p.to, r.Name, c.id(object).Key())
 		}
-		r.Copied[p.nth] = e.After(p.from)
+		r.Copied[p.nth] = e.After(p.from).Before(p.to)
 	}
 	for n := 0; len(pieces) > 0; pieces = pieces[n:] {
 		n = piecesInRequest(pieces)

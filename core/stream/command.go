@@ -99,6 +99,8 @@ type Command struct {
 func (c *Command) MinFeatureVersion() uint64 {
 	var fields uint64
 	switch {
+	case c.Flush != nil && len(c.Flush.Divisions) > 0:
+		fields = feature.LargeGroups
 	case c.Op == OpCreate && c.Name.IsDeep(), c.Fold != nil:
 		fields = feature.Applications
 	case c.hasIdentity():
@@ -233,6 +235,15 @@ type Flush struct {
 	Object uint64
 	Size   int64 // bytes of the object
 	Ranges []FlushedRange
+	// Divisions are applied first, so that Ranges can replace parts of flushed ranges. They need feature.LargeGroups.
+	Divisions []Division
+}
+
+// Division divides the flushed range of a stream that has a position into two, which stay in its object.
+type Division struct {
+	Name Name
+	ID   uint64
+	At   Mark
 }
 
 // FlushedRange says where the bytes [From, To) of a stream are stored in a cold object. ID is the stream's incarnation.

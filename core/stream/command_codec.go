@@ -63,6 +63,8 @@ const (
 	tagIdentity = 60
 
 	tagFold = 70
+
+	tagDivisions = 80 // follows tagFlush
 )
 
 // AppendCommand appends the encoding of c to dst.
@@ -114,6 +116,9 @@ func appendOptional(dst []byte, c *Command) []byte {
 	dst = appendTaggedUint(dst, tagOutbox, c.Outbox)
 	if c.Flush != nil {
 		dst = appendFlush(append(dst, tagFlush), c.Flush)
+		if len(c.Flush.Divisions) > 0 {
+			dst = appendDivisions(append(dst, tagDivisions), c.Flush.Divisions)
+		}
 	}
 	if len(c.Objects) > 0 {
 		dst = appendUints(append(dst, tagObjects), c.Objects)
@@ -253,6 +258,8 @@ func (c *Command) decodeOptional(tag uint64, d *Decoder) {
 		c.Outbox = d.Uvarint()
 	case tagFlush:
 		c.Flush = d.flush()
+	case tagDivisions:
+		d.divisions(c.Flush)
 	case tagObjects:
 		c.Objects = d.uints()
 	case tagMetadata:

@@ -3,6 +3,7 @@ package stream
 import (
 	"slices"
 
+	"ursula/core/base/feature"
 	"ursula/core/base/invariants"
 )
 
@@ -27,6 +28,9 @@ func (m *Machine) flush(c *Command) Result {
 	o := object{size: f.Size, since: m.logIndex}
 	if f.Object > m.lastObject && (c.Term == 0 || f.Object>>ObjectTermShift == c.Term) {
 		m.lastObject = f.Object
+		for _, d := range f.Divisions {
+			m.divideRange(d)
+		}
 		for i := range f.Ranges {
 			if r := &f.Ranges[i]; m.flushRange(f.Object, r) {
 				o.count(r.Name, r.To-r.From, 1)
@@ -73,6 +77,33 @@ func (m *Machine) replaceRanges(s *state, object uint64, r *FlushedRange) bool {
 	s.cold = slices.Concat(s.cold[:first], []coldRange{{r.To, object, r.Offset, s.cold[last].records}}, s.cold[last+1:])
 	m.local.cached.addDead(cached-s.cachedRanges(), m.isCached)
 	return true
+}
+
+// divideRange divides a flushed range in two. It ignores a position that is not inside a range, and a record count that is
+// not between those of the range's ends.
+func (m *Machine) divideRange(d Division) {
+	s, ok := m.incarnation(d.Name, d.ID)
+	if !ok || m.featureVersion < feature.LargeGroups {
+		return
+	}
+	i, _ := s.coldFrom(d.At.Position)
+	if i == len(s.cold) {
+		return
+	}
+	r := s.storedRange(i)
+	if d.At.Position <= r.From.Position || d.At.Records < r.From.Records || d.At.Records > r.To.Records {
+		return
+	}
+	s = m.mutable(s)
+	if cached := s.cachedRanges(); s.hot.Start() < d.At.Position { // the eviction queue has no entry for the first half
+		m.local.memory -= int64(s.hot.Drop(r.To.Position))
+		m.local.cached.addDead(cached-s.cachedRanges(), m.isCached)
+	}
+	s.cold = slices.Concat(s.cold[:i], []coldRange{{d.At.Position, r.Object, r.Offset, d.At.Records}}, s.cold[i:])
+	s.cold[i+1].offset += d.At.Position - r.From.Position
+	o, _ := tree(&m.objects).Get(r.Object)
+	o.count(s.name, 0, 1)
+	m.updateObject(r.Object, o)
 }
 
 // sweep applies OpSweep: it removes the given cold objects from the garbage list, after they were deleted from the
@@ -160,13 +191,18 @@ func (s *Snapshot) Streams() int { return s.streams.Len() }
 // To save time, it skips an index table if all of the table's rows are older than the oldest of the given objects. A
 // row cannot refer to an object that was flushed after the row was written.
 func (s *Snapshot) EachFlushedTo(objects map[uint64]bool, visit func(*Flushed) bool) {
+	var f Flushed
+	s.streams.ascend("", s.oldestOf(objects), func(st *state) bool { return len(st.cold) == 0 || visit(f.describe(st)) })
+}
+
+// oldestOf returns a log index at or after which each stream with a range in the objects was last changed or flushed.
+func (s *Snapshot) oldestOf(objects map[uint64]bool) uint64 {
 	since := s.logIndex
 	for id := range objects {
 		o, _ := tree(&s.objects).Get(id)
 		since = min(since, o.since)
 	}
-	var f Flushed
-	s.streams.ascend("", since, func(st *state) bool { return len(st.cold) == 0 || visit(f.describe(st)) })
+	return since
 }
 
 // FewRanges is the largest number of flushed ranges that a stream can have without counting as fragmented.

@@ -368,6 +368,26 @@ func (d *Decoder) flush() *Flush {
 	return f
 }
 
+func appendDivisions(dst []byte, all []Division) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(all)))
+	for _, v := range all {
+		dst = binary.AppendUvarint(appendBytes(dst, v.Name), v.ID)
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, v.At.Position), v.At.Records)
+	}
+	return dst
+}
+
+// divisions decodes the divisions of a flush that has been decoded before.
+func (d *Decoder) divisions(f *Flush) {
+	if f == nil {
+		d.Fail()
+		return
+	}
+	for range d.Count(4) {
+		f.Divisions = append(f.Divisions, Division{Name(d.string()), d.Uvarint(), Mark{d.Uvarint(), d.Uvarint()}})
+	}
+}
+
 func appendUints(dst []byte, vs []uint64) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(vs)))
 	for _, v := range vs {

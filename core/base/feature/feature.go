@@ -50,7 +50,7 @@ const (
 	Workers = 6
 
 	// LargeGroups enables the rules for groups with millions of idle streams, which release 0.7 cannot split without a
-	// long pause.
+	// long pause. It also adds the division of flushed ranges, by which a repair replaces a part of one.
 	LargeGroups = 7
 
 	// Newest is the highest feature version that this build supports.

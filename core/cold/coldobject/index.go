@@ -76,6 +76,15 @@ func (e Entry) After(from uint64) Entry {
 	return e
 }
 
+// Before returns the entry without the bytes from the given stream position on.
+func (e Entry) Before(to uint64) Entry {
+	if to < e.To {
+		e.ends, _ = encodeEnds(e.From, to, slices.Collect(e.Ends(e.From, to))) // cannot fail, as in After
+		e.To, e.marks = to, nil
+	}
+	return e
+}
+
 // compare orders entries by stream name, then by incarnation, then by start position (From).
 func (e Entry) compare(other Entry) int {
 	if c := strings.Compare(string(e.Name), string(other.Name)); c != 0 {
