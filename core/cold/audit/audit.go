@@ -79,6 +79,7 @@ type Auditor struct {
 	objects      map[string]cold.Damage // objects confirmed missing or damaged
 	suspectRoots map[uint32]bool        // groups whose root is to be checked
 	roots        map[uint32]bool        // groups whose root is confirmed missing or damaged
+	rechecked    chan struct{}          // closed after the round that Recheck waits for; nil if nobody waits
 }
 
 type suspect struct {
@@ -153,15 +154,53 @@ func (a *Auditor) Run(ctx context.Context, o Options) {
 		case <-often.C:
 			c.checkSuspects(ctx)
 			c.publish(ctx)
+			c.recheckIfAsked(ctx)
 		case <-rarely.C:
-			notes := c.adopt()
-			c.recheckObjects(ctx)
-			c.retract(ctx, notes)
-			c.checkRoots(ctx)
+			c.recheck(ctx)
 		}
 		if o.Lost != nil {
 			o.Lost(a.lostIDs())
 		}
+	}
+}
+
+func (c *checker) recheck(ctx context.Context) {
+	notes := c.adopt()
+	c.recheckObjects(ctx)
+	c.retract(ctx, notes)
+	c.checkRoots(ctx)
+}
+
+// Recheck has Run check the confirmed losses within a second, and waits for that. Call it after a repair.
+func (a *Auditor) Recheck(ctx context.Context) error {
+	a.mu.Lock()
+	if a.rechecked == nil {
+		a.rechecked = make(chan struct{})
+	}
+	done := a.rechecked
+	a.mu.Unlock()
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (c *checker) recheckIfAsked(ctx context.Context) {
+	c.mu.Lock()
+	done := c.rechecked
+	c.rechecked = nil
+	c.mu.Unlock()
+	if done == nil {
+		return
+	}
+	defer close(done)
+	lost := len(c.Auditor.Roots())
+	c.recheck(ctx)
+	for len(c.Auditor.Roots()) < lost { // one round checks only some roots
+		lost = len(c.Auditor.Roots())
+		c.checkRoots(ctx)
 	}
 }
 
