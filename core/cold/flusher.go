@@ -121,6 +121,7 @@ type Flusher struct {
 	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
 	kick     chan struct{}
 	retry    chan struct{}
+	requests chan func(context.Context) // see Flusher.request
 	count    FlushStats
 	scrubs   scrubRequests
 	replicas *replicaSet
@@ -145,7 +146,7 @@ type Flusher struct {
 func NewFlusher(o Options) *Flusher {
 	o = o.withDefaults()
 	f := &Flusher{options: o, kick: make(chan struct{}, 1), retry: make(chan struct{}, 1)}
-	f.jobs = newJobRunner(f.Kick)
+	f.jobs, f.requests = newJobRunner(f.Kick), make(chan func(context.Context), 1)
 	f.replicas = &replicaSet{options: &o, count: &f.count, jobs: f.jobs, groups: make(map[uint32]Group)}
 	f.evictor = &evictor{budget: o.Budget, groups: f.replicas.known, count: &f.count}
 	f.uploads = newUploader(&o, &f.claim, &f.count)
@@ -238,6 +239,7 @@ func (f *Flusher) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		f.replicas.refresh()
+		f.startRequests(ctx)
 		if r := f.replicas.nextToSettle(began); r != nil {
 			r.settle(ctx) // only one group, because each may wait for a stalled log
 		}

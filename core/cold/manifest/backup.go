@@ -124,6 +124,18 @@ func ReadBackup(ctx context.Context, b objstore.Conditional, id BackupID, group 
 	return part, nil
 }
 
+// DecodeBackup is like ReadBackup, for the content of a part's object.
+func DecodeBackup(id BackupID, group uint32, content []byte) (*BackupPart, error) {
+	part := new(BackupPart)
+	if err := open(id.key(group), content, part); err != nil {
+		return nil, err
+	}
+	if part.Root.Group != group {
+		return nil, fmt.Errorf("%w: %s is of group %d", ErrDamaged, id.key(group), part.Root.Group)
+	}
+	return part, nil
+}
+
 // BackupKey returns the object key of a group's part of a backup.
 func BackupKey(id BackupID, group uint32) string { return id.key(group) }
 

@@ -5,14 +5,16 @@ import (
 	"errors"
 
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
+	"ursula/core/stream"
 )
 
 // Cluster is the servers' side of a repair. Package leader implements it for the groups that one node leads, and the
 // client of the admin API for a whole cluster.
 //
 // Methods may be called concurrently, and every call may be repeated, also after an unknown outcome. An error that wraps
-// none of this package's errors is temporary, such as an election. Describe, Objects, Ranges and Read change nothing.
+// none of this package's errors is temporary, such as an election. Describe, the listings and the reads change nothing.
 //
 // A repair calls Describe and Reclaim, and then for each group:
 //  1. Objects, and Put for each that has a whole copy. This is repeated while it puts something, because a backup's part
@@ -33,6 +35,8 @@ type Cluster interface {
 	Ranges(ctx context.Context, q Query) (RangePage, error)
 	// Read reads a part of a stored object, without verifying it. The error wraps objstore.ErrNotFound if there is none.
 	Read(ctx context.Context, r Read) (Part, error)
+	// ReadStream is a search.ReadFunc.
+	ReadStream(ctx context.Context, s *search.Stream, from, to uint64) ([]byte, error)
 	// Put stores a whole object under its key, or a backup's part. It refuses one that fails verification, or does not fit
 	// what the group knows of it. The caller must have proof that the copy is from the cluster's own history.
 	Put(ctx context.Context, group uint32, key string, content []byte) (Outcome, error)
@@ -97,10 +101,9 @@ type Query struct {
 
 // ObjectPage lists objects in the order of their keys.
 type ObjectPage struct {
-	Objects []Object `json:"objects"`
-	Next    string   `json:"next,omitempty"` // "" on the last page
-	// Lineage is the group's. It tells whether a copy's root is from the group's history.
-	Lineage manifest.Lineage `json:"lineage,omitempty"`
+	Objects []Object       `json:"objects"`
+	Next    string         `json:"next,omitempty"` // "" on the last page
+	Origin  *search.Origin `json:"origin"`         // of the group's state
 	// RootLost is true if the group's root is missing. Finish writes a new one.
 	RootLost bool `json:"root_lost,omitempty"`
 }
@@ -113,24 +116,31 @@ type Object struct {
 
 	// The remaining fields say what needs the object.
 	Bytes   int64    `json:"bytes,omitempty"`   // of the group's streams
-	Shared  bool     `json:"shared,omitempty"`  // only groups that were split from this one have bytes in it
 	Root    bool     `json:"root,omitempty"`    // it has tables or metadata entries of the root, which Finish can write anew
 	Backups []string `json:"backups,omitempty"` // names
 }
 
 // RangePage lists ranges by stream and position. A stream's ranges are all on one page.
 type RangePage struct {
-	Ranges []Range `json:"ranges"`
-	Next   string  `json:"next,omitempty"` // "" on the last page
+	Ranges []Range        `json:"ranges"`
+	Origin *search.Origin `json:"origin"`         // the Origin of each range, which is left out there
+	Next   string         `json:"next,omitempty"` // "" on the last page
+}
+
+// Wants returns the page's ranges as a search takes them.
+func (p *RangePage) Wants() []search.Want {
+	wants := make([]search.Want, len(p.Ranges))
+	for i := range p.Ranges {
+		wants[i] = p.Ranges[i].Want
+		wants[i].Origin = p.Origin
+	}
+	return wants
 }
 
 // Range is the bytes [From, To) of a stream that a missing or damaged object has. It need not begin or end with a record.
 type Range struct {
-	Key  string `json:"key"`
-	Name string `json:"name"`
-	ID   uint64 `json:"id"` // the stream's incarnation
-	From uint64 `json:"from"`
-	To   uint64 `json:"to"`
+	search.Want
+	Key string `json:"key"` // of the object
 
 	// FromOffset and ToOffset are the same positions as clients know them.
 	FromOffset string `json:"from_offset"`
@@ -151,6 +161,20 @@ type Read struct {
 type Part struct {
 	Size int64  `json:"size"`           // of the whole object
 	Data []byte `json:"data,omitempty"` // shorter than asked at the object's end
+}
+
+// StreamRead has the arguments of ReadStream that a server uses.
+type StreamRead struct {
+	Group uint32      `json:"group"`
+	Name  stream.Name `json:"name"`
+	ID    uint64      `json:"id"`
+	From  uint64      `json:"from"`
+	To    uint64      `json:"to"`
+}
+
+// Stream returns the stream to read.
+func (r StreamRead) Stream() *search.Stream {
+	return &search.Stream{Group: r.Group, Name: r.Name, ID: r.ID}
 }
 
 // Replacement has bytes of a stream, beginning at From. They may be any part of a Range, or of adjacent ones.

@@ -1,0 +1,100 @@
+// Package leader carries out a repair's requests for the groups that one node leads.
+//
+// Invariants: an object is put back only if something references it, it verifies, and the stored one does not; stream
+// bytes change their place only through the log; a failure of the store is never taken for damage; no root or heartbeat
+// is copied, and an identity never replaces another.
+//
+// The package does not look for copies, or prove that they are the same. It does not know which node leads a group.
+package leader
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"ursula/core/cold"
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair"
+	"ursula/core/objstore"
+)
+
+// Options configure a Node. The first four fields are required.
+type Options struct {
+	Flusher  *cold.Flusher
+	Objects  objstore.Store // the Flusher's store
+	Groups   func() int
+	Identity func(context.Context) (manifest.StoreIdentity, error)
+
+	Documents objstore.Conditional // nil without a manifest
+	// Damage returns the part of the list of damage that is in this node's replicas.
+	Damage func() []cold.DamageNote
+	// Ancestors returns the value of a group's metadata entry search.AncestorsKey.
+	Ancestors func(group uint32) []byte
+	// Heartbeats is true if the leader of group 0 writes heartbeats. It is false only in tests without a node.
+	Heartbeats bool
+	Log        *slog.Logger
+}
+
+// Node implements repair.Cluster for the groups that a node leads. For other groups it returns cold.ErrNotLeader. It
+// knows no repair.Copy.
+type Node struct {
+	options Options
+
+	mu      sync.Mutex
+	surveys map[uint32]*survey // the last one of each group
+}
+
+var _ repair.Cluster = (*Node)(nil)
+
+// New returns a Node.
+func New(o Options) *Node {
+	if o.Log == nil {
+		o.Log = slog.New(slog.DiscardHandler)
+	}
+	if o.Damage == nil {
+		o.Damage = func() []cold.DamageNote { return nil }
+	}
+	if o.Ancestors == nil {
+		o.Ancestors = func(uint32) []byte { return nil }
+	}
+	return &Node{options: o, surveys: make(map[uint32]*survey)}
+}
+
+func refuse(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", repair.ErrRefused, fmt.Errorf(format, args...))
+}
+
+// lead returns the replica of a group that this node leads.
+func (n *Node) lead(ctx context.Context, group uint32) (cold.Group, error) {
+	if int64(group) >= int64(n.options.Groups()) {
+		return nil, refuse("there is no group %d", group)
+	}
+	g, err := n.options.Flusher.Leader(ctx, group)
+	if err != nil {
+		return nil, fmt.Errorf("group %d: %w", group, err)
+	}
+	return g, nil
+}
+
+// Describe implements repair.Cluster. It leaves out where the stores are.
+func (n *Node) Describe(ctx context.Context) (d repair.Description, err error) {
+	d.Groups, d.Manifest = n.options.Groups(), n.options.Documents != nil
+	if d.Identity, err = n.options.Identity(ctx); err != nil || !d.Manifest {
+		return d, err
+	}
+	_, err = manifest.ReadIdentity(ctx, n.options.Documents)
+	if d.Unclaimed = isLost(err); d.Unclaimed {
+		return d, nil
+	}
+	return d, err
+}
+
+// isLost reports whether an error proves that an object or a document is missing or damaged.
+func isLost(err error) bool {
+	return cold.IsLost(err) || errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrTooLarge)
+}
+
+// Groups returns the number of groups that this node knows.
+func (n *Node) Groups() int { return n.options.Groups() }

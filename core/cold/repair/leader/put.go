@@ -1,0 +1,106 @@
+package leader
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair"
+)
+
+// Put implements repair.Cluster. If the object becomes garbage and is deleted meanwhile, the copy is an orphan.
+func (n *Node) Put(ctx context.Context, group uint32, key string, content []byte) (repair.Outcome, error) {
+	if len(content) > repair.MaxObject {
+		return "", refuse("an object has at most %d bytes", repair.MaxObject)
+	}
+	if backup, of, ok := manifest.ParseBackupKey(key); ok && of == group {
+		return n.putPart(ctx, group, backup, content)
+	}
+	id, ok := coldobject.ParseAnyKey(key)
+	if !ok {
+		return "", refuse("%q is not the key of a cold object, or of a backup's part of group %d", key, group)
+	}
+	g, err := n.lead(ctx, group)
+	if err != nil {
+		return "", err
+	}
+	if err := coldobject.Verify(ctx, id, content); err != nil {
+		return "", refuse("the copy is not intact: %w", err)
+	}
+	if c, err := n.check(ctx, key); err != nil || c == intact {
+		return repair.Unneeded, err
+	}
+	if needed, err := n.needs(ctx, g, key); !needed {
+		return repair.Unneeded, err
+	}
+	if key == id.Key() {
+		if err := checkFit(ctx, g, id, content); err != nil {
+			return "", err
+		}
+	}
+	if err := n.options.Objects.Put(ctx, key, content); err != nil {
+		return "", err
+	}
+	n.options.Log.Info("a repair has put back an object", "group", group, "object", key)
+	return repair.Stored, n.Recovered(ctx, key)
+}
+
+// Recovered tells this node that an object has been put back, here or by another node.
+func (n *Node) Recovered(ctx context.Context, key string) error {
+	return n.options.Flusher.Recovered(ctx, key)
+}
+
+// needs reports whether a group's state, root or backups need an object that is missing or damaged.
+func (n *Node) needs(ctx context.Context, g cold.Group, key string) (bool, error) {
+	if id, ok := coldobject.ParseKey(key); ok && g.Refers(id.In(g.ID())) {
+		return true, nil
+	}
+	kept := func(s *survey) bool {
+		o := s.lacking[key]
+		return o.Root || slices.ContainsFunc(g.Backups(), func(b cold.BackupNote) bool { return !b.Gone && slices.Contains(o.Backups, b.Name) })
+	}
+	if s := n.last(g); s != nil && kept(s) {
+		return true, nil
+	}
+	s, err := n.survey(ctx, g, []string{key})
+	return err == nil && kept(s), err
+}
+
+// content is an object in memory.
+type content []byte
+
+// ReadAt implements coldobject.Source.
+func (c content) ReadAt(_ context.Context, dst []byte, offset int64) (int, error) {
+	return bytes.NewReader(c).ReadAt(dst, offset)
+}
+
+// checkFit refuses a copy unless it has the size, and each of the ranges, that a group's state knows of the object.
+func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied content) error {
+	state, object := g.Freeze(), id.In(g.ID())
+	defer state.Release()
+	if size := state.ObjectSize(object); size != 0 && size != int64(len(copied)) {
+		return refuse("the copy of %s has %d bytes, and the object had %d", id.Key(), len(copied), size)
+	}
+	index, err := coldobject.ReadIndex(ctx, copied, id, int64(len(copied)))
+	if err != nil {
+		return refuse("the copy is not intact: %w", err)
+	}
+	fitting := 0
+	for _, st := range streamsOf(state, index) {
+		for _, r := range st.Ranges {
+			if e, ok := entryOf(index, st, r); ok && r.Object == object && hasRecords(e, st, r) {
+				fitting++
+			}
+		}
+	}
+	if err := state.Err(); err != nil {
+		return err
+	}
+	if live := state.LiveIn(object).Ranges; fitting != live {
+		return refuse("the copy of %s has only %d of the object's %d ranges in their places", id.Key(), fitting, live)
+	}
+	return nil
+}
