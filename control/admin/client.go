@@ -153,6 +153,10 @@ func (c *Client) callWithQuery(ctx context.Context, method, query string, body, 
 	if err != nil {
 		return err
 	}
+	return c.callEncoded(ctx, method, query, encoded, into, path...)
+}
+
+func (c *Client) callEncoded(ctx context.Context, method, query string, encoded []byte, into any, path ...string) error {
 	for i := range path {
 		path[i] = url.PathEscape(path[i])
 	}

@@ -14,9 +14,19 @@
 //	GET    /v1/backups                         every Backup of the store; ?check also reads their parts
 //	PUT    /v1/backups/{name}                  {"request": "..."}; the same request again changes nothing
 //	DELETE /v1/backups/{name}
+//	POST   /v1/repair/describe                 returns repair.Description; these routes are the methods of repair.Cluster
+//	POST   /v1/repair/reclaim
+//	POST   /v1/repair/objects                  repair.Query; returns repair.ObjectPage
+//	POST   /v1/repair/ranges                   repair.Query; returns repair.RangePage
+//	POST   /v1/repair/read                     repair.Read; returns repair.Part
+//	POST   /v1/repair/read-stream              {"group": 0, "name": "...", "id": 1, "from": 0, "to": 9}; returns {"data": "..."}
+//	POST   /v1/repair/put?group=0&key=...      the object's bytes; returns {"outcomes": ["stored"]}
+//	POST   /v1/repair/salvage                  {"group": 0, "key": "..."}; returns {"bytes": 9}
+//	POST   /v1/repair/replace                  {"group": 0, "with": [repair.Replacement]}; returns {"outcomes": [...]}
+//	POST   /v1/repair/finish
 //
 // Changes of backups are answered with 202, too. NewBackups serves them, also on a standalone
-// node.
+// node. So does NewRepair the steps of a repair, which it answers when they are done.
 //
 // A membership change is answered with 202 and the new version of the member list, as soon as that is written. The
 // status shows the groups' progress. Routes below /v1/node concern the process that receives the request. Every other

@@ -18,6 +18,7 @@ import (
 	"ursula/control/stores/moving"
 	"ursula/core/base/iolock"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair"
 	"ursula/core/httpapi/problem"
 )
 
@@ -138,17 +139,28 @@ func writeJSON(w http.ResponseWriter, status int, value any) error {
 const maxBody = 64 << 10
 
 func readJSON(w http.ResponseWriter, r *http.Request, into any) error {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
-	if tooBig := new(http.MaxBytesError); errors.As(err, &tooBig) {
-		return errTooBig
-	}
-	if err == nil {
-		err = json.Unmarshal(body, into)
-	}
+	return readJSONUpTo(w, r, maxBody, into)
+}
+
+func readJSONUpTo(w http.ResponseWriter, r *http.Request, limit int64, into any) error {
+	body, err := readBody(w, r, limit)
 	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(body, into); err != nil {
 		return fmt.Errorf("%w: %w", errBody, err)
 	}
 	return nil
+}
+
+func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
+	if tooBig := new(http.MaxBytesError); errors.As(err, &tooBig) {
+		return nil, fmt.Errorf("%w than %d KiB", errTooBig, limit>>10)
+	} else if err != nil {
+		return nil, fmt.Errorf("%w: %w", errBody, err)
+	}
+	return body, nil
 }
 
 func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
@@ -334,7 +346,7 @@ func (c *Client) AnyStatus(ctx context.Context) (Status, error) {
 // Errors of the handler itself.
 var (
 	errBody            = errors.New("request body is not JSON of the documented form")
-	errTooBig          = errors.New("request body is larger than 64 KiB")
+	errTooBig          = errors.New("request body is larger")
 	errMethod          = errors.New("method is not allowed here")
 	errPath            = errors.New("no such path")
 	errNoVoter         = errors.New("not a voter of the group")
@@ -367,6 +379,9 @@ var errorTable = problem.Table{
 	problem.On(manifest.ErrBackupExists, http.StatusConflict, "backup-exists"),
 	problem.On(manifest.ErrNoBackup, http.StatusNotFound, "no-such-backup"),
 	problem.On(manifest.ErrNone, http.StatusConflict, "no-manifest"),
+	problem.On(repair.ErrRefused, http.StatusUnprocessableEntity, codeRefused),
+	problem.On(repair.ErrUnsupported, http.StatusConflict, codeUnsupported),
+	problem.On(errNoObject, http.StatusNotFound, codeNoObject),
 	problem.On(ErrNoFormerStore, http.StatusNotFound, "no-such-store"),
 	problem.On(moving.ErrNeeded, http.StatusConflict, "store-needed"),
 	problem.On(membership.ErrInvalid, http.StatusBadRequest, "invalid-member"),

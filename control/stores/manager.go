@@ -56,6 +56,7 @@ type Manager struct {
 
 	current    objstore.Store
 	documents  objstore.Conditional // the current store without its cache; nil for the data directory
+	claimable  objstore.Conditional // documents without requireIdentity; nil without a manifest
 	claim      *claimedStore        // the current store until it is known to be ours; nil without a manifest
 	migrations []*migration
 	opened     atomic.Bool // migrations is fully populated
@@ -140,7 +141,7 @@ func (m *Manager) openLocal() (objects objstore.Store, err error) {
 		return nil, err
 	}
 	if m.documents != nil && (m.Peers == nil || o.Store.Shared()) { // one store has all objects, so it can have a manifest
-		m.documents = m.requireIdentity(m.documents)
+		m.claimable, m.documents = m.documents, m.requireIdentity(m.documents)
 		m.claim = newClaimedStore(m.current)
 		m.current = m.claim
 	} else if err := m.useDirectory(); err != nil {

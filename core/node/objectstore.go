@@ -17,6 +17,8 @@ import (
 	"ursula/core/cold/fence"
 	"ursula/core/cold/heartbeat"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair/leader"
+	"ursula/core/cold/search"
 	"ursula/core/node/replica"
 	"ursula/core/objstore"
 	"ursula/core/replication/forward"
@@ -36,6 +38,8 @@ type Cold struct {
 	Obstacles func() []string // see fence.Guard.Obstacles; nil without a manifest
 
 	AutomaticBackups func() int64 // see cold.FlushStats
+
+	Repair leader.Options // the caller adds Documents, if Backups is set
 }
 
 // objectStore connects the node's groups to the packages below core/cold.
@@ -97,6 +101,10 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		s.Audit.Peers = o.Cluster.Peers
 	}
 	s.AllGroups = s
+	s.Repair = leader.Options{
+		Flusher: s.flusher, Objects: objects, Groups: s.Count, Identity: s.Identity.Read, Ancestors: s.ancestors, Heartbeats: true, Log: o.Logger,
+		Damage: s.Damage,
+	}
 	return nil
 }
 
@@ -128,6 +136,14 @@ func (s *objectStore) all() (all []*coldGroup) {
 		}
 	}
 	return all
+}
+
+// ancestors implements leader.Options.Ancestors.
+func (s *objectStore) ancestors(group uint32) (value []byte) {
+	if g := s.groups.Get(group); g != nil {
+		g.View(func(m *stream.Machine) { value, _ = m.Metadata(search.AncestorsKey) })
+	}
+	return value
 }
 
 // outdated makes readers of the object store ask a node about a stream that the last checkpoint describes wrongly.

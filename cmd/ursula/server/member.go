@@ -14,6 +14,7 @@ import (
 	"ursula/control/history"
 	"ursula/control/membership"
 	"ursula/control/placement"
+	"ursula/control/repairs"
 	"ursula/control/scrub"
 	"ursula/control/stores"
 	"ursula/core/base/feature"
@@ -58,6 +59,8 @@ func (m *member) start(ctx context.Context) error {
 		backups.Join(m.Links, m.Links, m.Links.PeerIDs)
 	}
 	m.startStores(&scrub.Cluster{Members: m.Members.List, Record: m.node.ClusterMetadata(scrub.RecordKey), Links: m.Links}, m.Status)
+	repairing := m.startRepairs(&repairs.Peers{Status: m.Status, Member: admin.RepairMembers(m.Links.Dialer(rpc.ServiceRepairs), m.Secret.Get)})
+	m.ports().Internal(m.Links.Service(rpc.ServiceRepairs), m.state.UntilClosing(admin.NewRepairMember(repairing, m.Secret.Get, m.log)))
 	if err := m.startLoops(); err != nil {
 		return err
 	}

@@ -37,6 +37,7 @@ func (s *standalone) start(ctx context.Context) error {
 	}
 	s.goUntil(stopSecretLookup, func(ctx context.Context) { s.secret.Learn(ctx, s.node.ClusterMetadata(admin.RecordKey)) })
 	s.startStores(nil, noStatus)
+	s.startRepairs(nil)
 	return s.startSubscriptions(nil, func() {})
 }
 

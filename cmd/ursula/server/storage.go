@@ -14,6 +14,7 @@ import (
 	"ursula/control/health"
 	"ursula/control/health/watchdog"
 	"ursula/control/placement"
+	"ursula/control/repairs"
 	"ursula/control/scrub"
 	"ursula/control/stores"
 	"ursula/core/base/dirty"
@@ -29,21 +30,22 @@ import (
 )
 
 // storage holds the parts of a server with a data directory. A standalone node and a member start them in the same order:
-// prepareNode, openNode, startWatchdog, startStores, startSubscriptions.
+// prepareNode, openNode, startWatchdog, startStores, startRepairs, startSubscriptions.
 type storage struct {
 	*Server
 	pacer         *pacer.Pacer
 	watchdog      *watchdog.Watchdog
 	secret        *admin.Secret // the cluster's, or a standalone node's own
 	subscriptions *subscription.Manager
-	reload        chan struct{}                                        // holds a token when subscriptions must be reloaded
-	routes        struct{ cluster, backups, scrub, former ports.Late } // of the admin port
+	reload        chan struct{}                                                // holds a token when subscriptions must be reloaded
+	routes        struct{ cluster, backups, scrub, repair, former ports.Late } // of the admin port
 }
 
 func newStorage(s *Server) *storage { return &storage{Server: s, reload: make(chan struct{}, 1)} }
 
 func (s *storage) routeStores(mux *http.ServeMux) {
 	s.handle(mux, &s.routes.scrub, "/v1/scrub")
+	s.handle(mux, &s.routes.repair, "/v1/repair/")
 	s.handle(mux, &s.routes.backups, "/v1/backups", "/v1/backups/")
 	s.handle(mux, &s.routes.former, "/v1/node/former-stores", "/v1/node/former-stores/")
 }
@@ -120,6 +122,18 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 	} else {
 		s.routes.backups.Set(refuse(http.StatusConflict, "no-manifest", manifest.ErrNone.Error()))
 	}
+}
+
+// startRepairs serves the steps of repairs, and returns this node's part of them. It follows startStores. peers may be nil.
+func (s *storage) startRepairs(peers *repairs.Peers) admin.RepairMember {
+	parts, groups := s.node.Cold(), s.node.ReplicaSet()
+	own := parts.Repair
+	if parts.Backups != nil {
+		own.Documents = s.stores.Claimable()
+	}
+	local := repairs.NewMember(s.config.Cluster.NodeID, own, s.stores)
+	s.routes.repair.Set(admin.NewRepair(repairs.NewRouter(local, groups, peers), s.secret.Get, s.log))
+	return local
 }
 
 // fitVolume reduces the configured sizes if the data directory's volume is small, and settles the least

@@ -70,6 +70,7 @@ const (
 	ServiceTails    Service = "tails"         // a NATS route
 	ServiceEvents   Service = "events"        // a NATS client connection
 	ServiceControl  Service = "control"       // requests about subscriptions, over HTTP
+	ServiceRepairs  Service = "repairs"       // the steps of a repair, over HTTP
 )
 
 // Compressed reports whether calls of a method, and their answers, are compressed together with others. These methods are on the append
@@ -164,6 +165,7 @@ func services() map[Service]Entry {
 		ServiceTails:    {Callers: Nodes, Since: first},
 		ServiceEvents:   {Callers: Edges, Since: second},
 		ServiceControl:  {Callers: Nodes | Edges, Since: first},
+		ServiceRepairs:  {Callers: Nodes, Since: eighth},
 	}
 }
 

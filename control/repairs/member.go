@@ -1,0 +1,77 @@
+package repairs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"ursula/control/admin"
+	"ursula/control/stores"
+	"ursula/core/cold/repair"
+	"ursula/core/cold/repair/leader"
+	"ursula/core/objstore"
+)
+
+// Member implements admin.RepairMember for this node. It adds the node's stores to what its groups' leaders do.
+type Member struct {
+	*leader.Node
+	id     string
+	stores *stores.Manager
+}
+
+// NewMember returns the member with an id.
+func NewMember(id string, o leader.Options, s *stores.Manager) *Member {
+	return &Member{leader.New(o), id, s}
+}
+
+var errUnverified = errors.New("the node has not verified yet that the store is its cluster's")
+
+// Reclaim implements repair.Cluster.
+func (m *Member) Reclaim(ctx context.Context) error {
+	if !m.stores.Writable() {
+		return errUnverified
+	}
+	return m.Node.Reclaim(ctx)
+}
+
+// Describe implements repair.Cluster. It lists this node's copies only.
+func (m *Member) Describe(ctx context.Context) (repair.Description, error) {
+	d, err := m.Node.Describe(ctx)
+	if d.Store = m.stores.Location(); m.stores.Peers != nil && !d.Store.Shared() {
+		d.Copies = append(d.Copies, repair.Copy{Node: m.id, Store: d.Store})
+	}
+	for _, former := range m.stores.Former() {
+		d.Copies = append(d.Copies, repair.Copy{Node: m.id, Store: former, Former: true})
+	}
+	return d, err
+}
+
+// Read implements repair.Cluster.
+func (m *Member) Read(ctx context.Context, r repair.Read) (part repair.Part, err error) {
+	if r.Copy == nil {
+		return m.Node.Read(ctx, r)
+	}
+	err = m.stores.ReadCopy(ctx, r.Copy.Store.URL, func(store objstore.Store) (err error) {
+		part, err = leader.ReadFrom(ctx, store, r)
+		return err
+	})
+	if errors.Is(err, admin.ErrNoFormerStore) {
+		err = fmt.Errorf("%w: %w", repair.ErrRefused, err)
+	}
+	return part, err
+}
+
+// Recheck implements admin.RepairMember.
+func (m *Member) Recheck(ctx context.Context, key string) error {
+	if key != "" {
+		return m.Recovered(ctx, key)
+	}
+	if peers := m.stores.Peers; peers != nil {
+		peers.Mirror().KickAll()
+		peers.Mirror().Retry()
+	}
+	if m.stores.Monitor == nil { // a volatile store has no audit
+		return nil
+	}
+	return m.stores.Auditor.Recheck(ctx)
+}
