@@ -136,7 +136,7 @@ func (p *Peers) start(ctx context.Context, n Node) {
 	p.node = n
 	mirror := peerstore.NewMirror(peerstore.MirrorOptions{
 		Local: p.own, Remote: p.client, Peers: p.Holders, Catalog: mirrorCatalog{n.Catalog, p}, CatchUp: n.CatchUp, Logger: p.log,
-		Pushed: func() bool { return !p.joining() }, Fetches: p.stores.options.Receivers / 2,
+		Pushed: func() bool { return !p.joining() }, Fetches: p.stores.options.Receivers / 2, Lost: p.stores.Auditor.NotFound,
 	})
 	p.mirror.Store(mirror)
 	p.running.Go(func() { mirror.Run(ctx) })

@@ -142,14 +142,17 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 const unknownVersion = ^uint64(0)
 
 // checkedCheckpoint writes a checkpoint, and returns the keys of any objects that the checkpoint references but that
-// are missing from the store.
+// are missing from the store, or on the list of damage.
 func (w *backupWriter) checkedCheckpoint(ctx context.Context, r *replica) (missing []string, ok bool) {
 	if !w.checkpoints.checkpoint(ctx, r) {
 		return nil, false
 	}
-	root := r.published.root
+	root, damage, inventory := r.published.root, r.Damage(), NewInventory(w.store)
 	err := r.jobs.call(func() (err error) {
-		missing, err = NewInventory(w.store).Missing(ctx, &root)
+		if err = inventory.exclude(ctx, damage); err == nil {
+			missing, err = inventory.Missing(ctx, &root)
+		}
+		w.checkpoints.options.Reader.report(inventory.corrupt)
 		return err
 	})
 	if err != nil {

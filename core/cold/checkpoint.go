@@ -91,6 +91,10 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	if p.base.Index != 0 && !p.base.Committed && !cp.hasTables(ctx, r) {
 		p.base = stream.Base{}
 	}
+	if p.base.Index != 0 && cp.hasRottenTable(ctx, r) {
+		r.log.Error("a checkpoint has a damaged table; the next one writes all tables anew", "group", r.ID())
+		r.dropTables()
+	}
 	if r.jobs.call(func() error { return r.storing.await(ctx) }) != nil {
 		p.retry()
 		return false
@@ -162,6 +166,7 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 	if err != nil {
 		invariants.Mark("cold: a checkpoint is abandoned before its root is written")
 		if IsLost(err) || errors.Is(err, manifest.ErrDamaged) { // an earlier table is unreadable
+			cp.options.Reader.report(err)
 			r.dropTables()
 		}
 		p.abandon(time.Now().Add(cp.manifest.Grace))

@@ -351,6 +351,7 @@ func (c *compactor) pauseCompaction(ctx context.Context, r *replica, err error) 
 	case err == nil, ctx.Err() != nil:
 	case errors.As(err, &bad) && IsLost(err):
 		c.log.Error("a cold object is damaged or missing, and is not compacted", "group", r.ID(), "err", err)
+		c.reader.report(err)
 		r.compaction.examination.marks.Unreadable[bad.object] = true
 		c.kick()
 		return

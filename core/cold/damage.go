@@ -26,6 +26,31 @@ type Damage struct {
 // Missing reports whether the object was absent, rather than damaged.
 func (d Damage) Missing() bool { return d == Damage{Key: d.Key} }
 
+func isCorrupt(err error) bool {
+	_, corrupt := errors.AsType[*coldobject.CorruptionError](err)
+	return corrupt
+}
+
+// report passes the object that an error proves to be damaged on to the list of damage (see TakeDamage). Missing objects
+// need no report, because the store tells the auditor of each.
+func (r *Reader) report(err error) {
+	if corrupt, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
+		if id, ok := coldobject.ParseKey(corrupt.Object); ok {
+			r.damage.note(id, Damage{Anywhere: true}, err)
+		}
+	}
+}
+
+// corruptKeys returns the sorted keys of the objects that the notes describe as damaged. Listings find the missing ones.
+func corruptKeys(notes []DamageNote) (keys []string) {
+	for _, n := range notes {
+		if !n.Missing() && n.Member == "" {
+			keys = append(keys, n.Key)
+		}
+	}
+	return keys
+}
+
 // checkStep is how many bytes Check reads at a time while it looks for the damaged part.
 const checkStep = 1 << 20
 

@@ -135,6 +135,7 @@ func (c *compactor) examine(ctx context.Context, r *replica, l frozenGroup) {
 				return &unreadable{object, err}
 			}
 			if err != nil {
+				c.reader.report(err)
 				lost = append(lost, object)
 			} else if isStale(job, index, l.state, object, slices.Contains(tables, object)) {
 				stale = append(stale, object)

@@ -244,3 +244,5 @@ func (g *fakeGroup) Refers(object uint64) bool {
 	defer g.mu.Unlock()
 	return g.objects[object] > 0
 }
+
+func (g *fakeGroup) Damage() []cold.DamageNote { return nil }

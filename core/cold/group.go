@@ -117,6 +117,9 @@ type Sweepable interface {
 	//     owner that this group no longer needs the object.
 	Sweep(ctx context.Context, objects []uint64) error
 
+	// Damage returns the group's part of the list of damage, sorted by key.
+	Damage() []DamageNote
+
 	// Abandoned reports whether an object is certainly an orphan. When in doubt it returns false. It returns true only
 	// if both hold:
 	//   - The state neither references the object nor lists it as garbage.

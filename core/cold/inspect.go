@@ -42,10 +42,11 @@ type inspector struct {
 type inspectionState struct {
 	reader   deletion.Inspector // belongs to the task while one is running
 	running  bool
-	begun    int  // number of inspections started
-	wanted   bool // another inspection must begin
-	deleting bool // the next one must check the garbage, even if none is due by then
-	saved    bool // a checkpoint has saved the roots of all groups as a backup
+	begun    int      // number of inspections started
+	wanted   bool     // another inspection must begin
+	deleting bool     // the next one must check the garbage, even if none is due by then
+	saved    bool     // a checkpoint has saved the roots of all groups as a backup
+	listed   []string // deletion.Request.Damaged of the last one that began
 	pause    backoff.Cooldown
 	err      error // of the last attempt
 
@@ -140,6 +141,8 @@ func (in *inspector) due(r *replica, now time.Time) time.Time {
 		return time.Time{}
 	case s.wanted || s.term == 0 || !maps.Equal(s.backups, boundsOf(r.Backups())):
 		return now
+	case len(s.backups) > 0 && !slices.Equal(s.listed, corruptKeys(r.Damage())):
+		return now
 	case len(r.gate.Findings().Missing) > 0:
 		return s.at.Add(in.retry())
 	case len(s.backups)+len(r.gate.Findings().Backups) > 0:
@@ -222,6 +225,8 @@ func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
 	s, p, pins, state := &r.inspection, r.published, r.pinned(), r.Freeze()
 	request := deletion.Request{Group: r.ID(), Term: p.term, Objects: state.Objects(), Shared: onlyShared(state), Backups: boundsOf(pins.notes)}
 	state.Release()
+	request.Damaged = corruptKeys(r.Damage())
+	s.listed = request.Damaged
 	request.AcceptLoss = r.scrub != nil && r.scrub.accepting
 	request.Tables, request.Complete = tablesOf(&p.root), make(map[deletion.Parts]bool)
 	for _, other := range in.replicas.all {
@@ -280,6 +285,7 @@ func (in *inspector) update(r *replica, found deletion.Findings) {
 	}
 	held := r.gate.Hold() > 0
 	r.gate.Update(found)
+	in.options.Reader.report(found.Corrupt)
 	if found.TableLost && r.gate.Hold() == 0 {
 		if !r.rewriteTables {
 			in.log.Warn("a checkpoint has lost a table; the next one writes all tables anew", "group", r.ID())

@@ -35,12 +35,29 @@ func NeededBy(ctx context.Context, objects objstore.Store, root *manifest.Root) 
 type Inventory struct {
 	objects objstore.Store
 	listed  map[string]bool // key prefixes that have been listed
+	damaged []string        // keys that count as missing
+	corrupt error           // why the tables of the last root could not be read
 	present map[string]bool // keys known to exist; an empty object counts as missing
 }
 
 // NewInventory returns an inventory of a store. It makes no request yet.
 func NewInventory(objects objstore.Store) *Inventory {
 	return &Inventory{objects: objects, listed: make(map[string]bool), present: make(map[string]bool)}
+}
+
+// exclude makes the objects on the list of damage count as missing, unless they read well again.
+func (v *Inventory) exclude(ctx context.Context, notes []DamageNote) error {
+	for _, n := range notes {
+		if n.Missing() {
+			continue // the listing shows it
+		}
+		if _, err := n.Check(ctx, v.objects); IsLost(err) {
+			v.damaged = append(v.damaged, n.Key)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Missing returns the sorted keys of the objects that a root needs and the store lacks. It works in two steps:
@@ -57,6 +74,7 @@ func (v *Inventory) Missing(ctx context.Context, root *manifest.Root) ([]string,
 	}
 	needed, err := NeededBy(ctx, v.objects, root)
 	if IsLost(err) {
+		v.corrupt = err
 		return own, nil
 	}
 	if err != nil {
@@ -89,7 +107,7 @@ func (v *Inventory) absent(ctx context.Context, keys []string) (missing []string
 				return nil, err
 			}
 		}
-		if !v.present[key] {
+		if !v.present[key] || slices.Contains(v.damaged, key) {
 			missing = append(missing, key)
 		}
 	}

@@ -250,3 +250,8 @@ func (g *machineGroup) NoteBackup(_ context.Context, n cold.BackupNote) error {
 func (g *machineGroup) inherited(n cold.BackupNote) bool {
 	return n.To != 0 && n.To>>stream.ObjectTermShift <= g.made
 }
+
+func (g *machineGroup) Damage() (notes []cold.DamageNote) {
+	g.view(func(m *stream.Machine) { notes = cold.DamageIn(g.ID(), m) })
+	return notes
+}

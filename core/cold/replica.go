@@ -37,6 +37,7 @@ type replica struct {
 	rewriteTables bool             // a checkpoint must soon rewrite all stream entries, e.g. to drop deleted bytes
 
 	sweep      sweepState
+	protection protection
 	inspection inspectionState
 	compaction compactionState
 	scrub      *scrub // nil if no scrub is running

@@ -211,6 +211,10 @@ func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool
 	if !r.sweep.scanned {
 		return s.wait("listing the store")
 	}
+	if s.accepting {
+		r.acceptDamage()
+	}
+	r.protection.kept = nil // the sweeper examines them again
 	if sc.checkpoints == nil {
 		for _, object := range r.Garbage() {
 			s.unneeded = append(s.unneeded, coldobject.Of(r.ID(), object).Key())
@@ -247,6 +251,10 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 	s, garbage := r.scrub, make(map[string]bool)
 	for _, object := range r.Garbage() {
 		garbage[coldobject.Of(r.ID(), object).Key()] = true
+	}
+	if damaged := r.damaged(); len(damaged) > 0 && slices.ContainsFunc(s.unneeded, func(key string) bool { return r.protection.kept[key] }) {
+		s.report.describeHold(damaged)
+		s.unneeded = slices.DeleteFunc(s.unneeded, func(key string) bool { return r.protection.kept[key] })
 	}
 	if sc.checkpoints == nil {
 		if slices.ContainsFunc(s.unneeded, func(key string) bool { return garbage[key] }) {

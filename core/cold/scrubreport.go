@@ -21,7 +21,7 @@ type ScrubReport struct {
 	Damaged Sample   // keys of objects that cannot be read, and so cannot be rewritten without the deleted bytes
 	Backups []string // names of the backups that keep objects with deleted bytes
 	Shared  int      // references to this group's objects by groups split from it; they block deletion
-	Held    bool     // the group deletes nothing, because objects are missing; Damaged is not empty then
+	Held    bool     // the group keeps objects, because others are missing or damaged; Damaged is not empty then
 
 	ticket uint64
 }

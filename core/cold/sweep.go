@@ -154,19 +154,26 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 		return false
 	}
 	var rest *retired // for the next turn
+	var kept []string
 	for i, key := range r.sweep.retired.keys {
-		if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
+		if s.protects(ctx, r, key) {
+			kept = append(kept, key)
+		} else if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
 			continue // another group owns the object; s.forget only drops this group's reference to it
-		}
-		if !s.remove(ctx, r, key) {
+		} else if s.remove(ctx, r, key) {
+			s.count.Deleted.Add(1)
+		} else {
 			r.sweep.retired.keys = r.sweep.retired.keys[:i] // the others are selected again
 			break
 		}
-		s.count.Deleted.Add(1)
 		if batch := r.sweep.retired; i+1 < len(batch.keys) && !s.proceed(ctx) {
 			rest, batch.keys = &retired{batch.keys[i+1:], batch.drained}, batch.keys[:i+1]
 			break
 		}
+	}
+	r.sweep.retired.keys = slices.DeleteFunc(r.sweep.retired.keys, func(key string) bool { return slices.Contains(kept, key) })
+	if len(kept) > 0 {
+		s.kick() // there may be more garbage
 	}
 	s.forget(ctx, r)
 	r.sweep.retired = rest
@@ -256,7 +263,8 @@ func (s *sweeper) scan(ctx context.Context, r *replica) {
 		switch {
 		case s.manifest != nil:
 			r.published.orphan(key, time.Now().Add(s.manifest.Grace))
-		case i == maxOrphans:
+		case s.protects(ctx, r, key):
+		case i >= maxOrphans:
 			s.kick()
 			return
 		case !s.remove(ctx, r, key):

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -85,6 +86,35 @@ func (cp *checkpointer) hasTables(ctx context.Context, r *replica) bool {
 		}
 		return stats.Wait()
 	}) == nil
+}
+
+// hasRottenTable reports whether one of the root's tables is on the list of damage, or fails a read now. It reads one
+// block of each table, a different one for each checkpoint, and only if the group has changed. So all of a small table
+// is checked before a checkpoint builds on it.
+func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
+	p := r.published
+	if listed := corruptKeys(r.Damage()); len(listed) > 0 &&
+		slices.ContainsFunc(p.root.Keys(), func(key string) bool { return slices.Contains(listed, key) }) {
+		p.metadata = unknownVersion // the damaged object may be the one with the metadata entries
+		return true
+	}
+	if p.root.Applied == r.Applied() || r.isFinal() {
+		return false
+	}
+	var samples []manifest.Table
+	for _, t := range p.root.Tables {
+		if n := len(t.Blocks); n > 0 {
+			samples = append(samples, manifest.Table{Blocks: t.Blocks[p.begun%n:][:1]})
+		}
+	}
+	err := r.jobs.call(func() error {
+		for _, err := range manifest.Rows(objstore.ReadOnce(ctx), cp.store, r.ID(), samples) {
+			return err // the first row needs the block of each table
+		}
+		return nil
+	})
+	cp.options.Reader.report(err)
+	return isCorrupt(err)
 }
 
 // tableBuilder uploads a cut (an immutable view of the group's state): first its unflushed bytes, and then a table with

@@ -42,6 +42,11 @@ type Cold struct {
 	Repair leader.Options // the caller adds Documents, if Backups is set
 }
 
+// Damage returns the list of damage of the whole cluster.
+func (c Cold) Damage(ctx context.Context) ([]cold.DamageNote, error) {
+	return audit.List(ctx, c.AllGroups)
+}
+
 // objectStore connects the node's groups to the packages below core/cold.
 type objectStore struct {
 	Cold

@@ -230,9 +230,9 @@ func backupState(b restore.StoredBackup) string {
 // DescribeDamage is the state of a backup that lacks objects.
 func DescribeDamage(missing int, first string) string {
 	if missing == 1 {
-		return "damaged: the object " + first + " is missing"
+		return "damaged: the object " + first + " is missing or damaged"
 	}
-	return fmt.Sprintf("damaged: %d objects are missing, such as %s", missing, first)
+	return fmt.Sprintf("damaged: %d objects are missing or damaged, such as %s", missing, first)
 }
 
 // printableKey escapes control characters. Anybody who can write to a store chooses its keys.

@@ -417,21 +417,40 @@ func unreadable(err error) bool {
 	return errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
 }
 
-// sample checks that two random objects exist: one that the root references, and one that the group's streams
-// reference.
+// sample checks two random objects: it reads a block of one that the root references, and a byte of one that the group's
+// streams reference.
 func (c *checker) sample(ctx context.Context, root *manifest.Root) {
-	var keys []string
+	var reads []cold.Damage
 	if all := root.Keys(); len(all) > 0 {
-		keys = append(keys, all[rand.N(len(all))])
+		reads = append(reads, blockIn(root, all[rand.N(len(all))]))
 	}
 	if all := c.Groups.Objects(root.Group); len(all) > 0 {
-		keys = append(keys, all[rand.N(len(all))].Key())
+		reads = append(reads, cold.Damage{Key: all[rand.N(len(all))].Key()})
 	}
-	ctx, cancel := context.WithTimeout(objstore.ReadOnce(ctx), checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	for _, key := range slices.Compact(keys) {
-		if _, err := c.read(ctx, cold.Damage{Key: key}); errors.Is(err, objstore.ErrNotFound) {
-			c.NotFound(key)
+	for _, d := range slices.CompactFunc(reads, func(a, b cold.Damage) bool { return a.Key == b.Key }) {
+		if _, err := c.read(ctx, d); errors.Is(err, objstore.ErrNotFound) {
+			c.NotFound(d.Key)
+		} else if cold.IsLost(err) {
+			c.Report(d)
 		}
 	}
+}
+
+// blockIn returns the read of a random block of a root's tables in an object. If there is none, it reads the first byte.
+func blockIn(root *manifest.Root, key string) cold.Damage {
+	read, blocks := cold.Damage{Key: key}, 0
+	id, _ := coldobject.ParseAnyKey(key)
+	for _, t := range root.Tables {
+		for _, b := range t.Blocks {
+			if b.Object != id.Object {
+				continue
+			}
+			if blocks++; rand.N(blocks) == 0 {
+				read.Offset, read.Length = b.Offset, uint64(b.Length)
+			}
+		}
+	}
+	return read
 }

@@ -20,6 +20,7 @@ import (
 	"ursula/core/base/ask"
 	"ursula/core/base/rpc"
 	"ursula/core/cold"
+	"ursula/core/cold/audit"
 	"ursula/core/cold/backup/complete"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
@@ -124,8 +125,8 @@ func (m *Manager) Backups(ctx context.Context) (all []Status, err error) {
 	return all, nil
 }
 
-// CheckedBackups is like Backups, but also reads the parts of the complete ones. It does not look for the objects that the
-// parts name. It lists the backups even if the store fails.
+// CheckedBackups is like Backups, but also reads the parts of the complete ones. Of the objects that the parts name, it
+// checks only those on the list of damage. It lists the backups even if the store fails.
 func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	all, err := m.Backups(ctx)
 	if err != nil {
@@ -133,6 +134,10 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
+	damage, err := audit.List(ctx, m.Groups)
+	if err != nil {
+		return nil, err
+	}
 	var checks errgroup.Group
 	checks.SetLimit(checksAtOnce)
 	for i, s := range all {
@@ -140,14 +145,14 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 			all[i].Groups = s.Of - s.Failed // one leader writes all parts, and the others may note them a day later
 		}
 		if all[i].Complete() {
-			checks.Go(func() error { m.checkParts(ctx, &all[i]); return nil })
+			checks.Go(func() error { m.checkParts(ctx, &all[i], damage); return nil })
 		}
 	}
 	return all, checks.Wait()
 }
 
 // checkParts sets s.Damage or s.Unchecked, unless the store has all parts of the backup intact.
-func (m *Manager) checkParts(ctx context.Context, s *Status) {
+func (m *Manager) checkParts(ctx context.Context, s *Status, damage []cold.DamageNote) {
 	store, err := manifest.ReadIdentity(ctx, m.Store)
 	if err != nil {
 		s.Unchecked = err.Error()
@@ -163,6 +168,8 @@ func (m *Manager) checkParts(ctx context.Context, s *Status) {
 	default: // the notes of a saved backup record no damage
 		if i := slices.IndexFunc(parts, func(p *manifest.BackupPart) bool { return p.Missing > 0 }); i >= 0 {
 			s.Damage = "damaged: it lacks " + parts[i].FirstMissing
+		} else if s.Damage, err = m.damageOf(ctx, parts, damage); err != nil {
+			s.Unchecked = err.Error()
 		}
 	}
 }

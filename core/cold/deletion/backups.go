@@ -156,7 +156,7 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 			}
 			if own {
 				missing, _ := i.listing.missingOf(ctx, group, objects, part.Root.Keys()...) // an outage is no damage
-				found = Backup{To: part.To, Damaged: len(missing) > 0}
+				found = Backup{To: part.To, Damaged: len(missing) > 0 || i.needsDamaged(&part.Root, objects)}
 			}
 		}
 		if isOutage(err) {
@@ -168,6 +168,15 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 		}
 	}
 	return nil
+}
+
+// needsDamaged reports whether a root with the given sorted StreamObjects needs an object on the list of damage.
+func (i *inspection) needsDamaged(root *manifest.Root, objects []uint64) bool {
+	return slices.ContainsFunc(i.request.Damaged, func(key string) bool {
+		id, _ := coldobject.ParseAnyKey(key)
+		_, found := slices.BinarySearch(objects, id.In(root.Group))
+		return found || slices.Contains(root.Keys(), key)
+	})
 }
 
 // mayNeed reports whether another group's part may need an undecided candidate. Most candidates are newer than most

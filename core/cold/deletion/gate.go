@@ -71,6 +71,9 @@ func (g *Gate) Hold() int { return max(len(g.last.Missing)-len(g.accepted), 0) }
 // AcceptLoss ends the hold. The loss of a further object starts another one.
 func (g *Gate) AcceptLoss() { g.accepted = slices.Clone(g.last.Missing) }
 
+// Accepts reports whether the loss of a missing object is accepted.
+func (g *Gate) Accepts(key string) bool { return has(g.accepted, key) }
+
 // Clears reports whether the last inspection allows the deletion of an object.
 func (g *Gate) Clears(key string) bool {
 	return !g.hasManifest || g.Hold() == 0 && g.last.cleared[key]

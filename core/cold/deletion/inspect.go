@@ -26,6 +26,7 @@ type Request struct {
 	Objects    []uint64 // the objects that the state references
 	Shared     []uint64 // the subset that it references only on behalf of its descendants
 	Tables     []uint64 // the objects with the tables of the stored root
+	Damaged    []string // keys of the objects that exist, but are on the list of damage
 	Candidates []string // keys of the objects to delete, now or after their grace periods
 	// Backups maps each backup that the state knows to the highest object number that it may need, or to 0 while the group's
 	// part is being written or deleted.
@@ -50,6 +51,7 @@ type Findings struct {
 
 	Complete  map[Parts]bool // whether each backup has the parts of all groups; no entry if one cannot be read
 	TableLost bool           // the group's root has a missing or damaged table
+	Corrupt   error          // the error of reading that table, if it was read
 	// Unfinished is true if the tables of some backups are left for the next inspection. Such a backup may have no entry
 	// in Backups, and the candidates that it may need are neither cleared nor vetoed.
 	Unfinished bool
@@ -221,7 +223,9 @@ func (i *inspection) readRoots(ctx context.Context) error {
 		return nil
 	}
 	err = i.keepNeeds(ctx, own, Veto{Group: self, Known: own.Term == i.request.Term})
-	i.found.TableLost = i.found.TableLost || isDamage(err)
+	if isDamage(err) {
+		i.found.TableLost, i.found.Corrupt = true, err
+	}
 	ours, named := i.Identity.ShareOf(self, own.Share), descendants{}
 	named.add(i.include(complete.Children(own)))
 	i.siblings.refresh(own)

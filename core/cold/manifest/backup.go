@@ -41,7 +41,7 @@ type BackupPart struct {
 	BackupDamage
 }
 
-// BackupDamage describes the objects that a backup part needs but that were missing from the store when the part was
+// BackupDamage describes the objects that a backup part needs but that were missing or damaged when the part was
 // written.
 type BackupDamage struct {
 	Missing      int    `json:"missing,omitempty"`       // number of objects

@@ -215,6 +215,9 @@ func (m *Mirror) failed(h *inventory, r fetchResult) {
 	case r.nowhere && h.missing[r.key] == pending:
 		h.missing[r.key] = lost
 		m.count.Lost.Add(1)
+		if m.options.Lost != nil {
+			m.options.Lost(r.key)
+		}
 		m.queue.add(r.want)
 		m.log.Error("no member has a good copy of an object; reads that need it fail", "key", r.key, "err", r.err)
 	case m.queue.failed(r.want, time.Now()):

@@ -43,6 +43,9 @@ type MirrorOptions struct {
 	MaxObject int64
 	// Fetches limits concurrent fetches, and together with MaxObject their memory. 0 means 2.
 	Fetches int
+
+	// Lost is called when no member has a good copy of a referenced object. It must not block, and may be nil.
+	Lost func(key string)
 }
 
 // Mirror reconciles the local store with the replicated state: it fetches referenced objects from peers, and deletes

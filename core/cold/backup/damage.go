@@ -1,0 +1,207 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ursula/core/cold"
+	"ursula/core/cold/audit"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/objstore"
+	"ursula/core/stream"
+)
+
+// damageOf returns the Status.Damage of a backup with a part that needs an object on the list of damage, or "".
+func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, damage []cold.DamageNote) (string, error) {
+	for _, part := range parts {
+		if !slices.ContainsFunc(damage, func(n cold.DamageNote) bool { return n.Group == part.Root.Group }) {
+			continue
+		}
+		needed, err := cold.NeededBy(ctx, m.Store, &part.Root)
+		if unreadable(err) {
+			return "damaged: " + err.Error(), nil
+		} else if err != nil {
+			return "", err
+		}
+		for _, n := range damage {
+			if !needed[n.Key] {
+				continue
+			}
+			if _, err := n.Check(ctx, m.Store); cold.IsLost(err) { // the list may lag behind a repair
+				return "damaged: the object " + n.Key + " is missing or damaged", nil
+			}
+		}
+	}
+	return "", nil
+}
+
+func unreadable(err error) bool {
+	return cold.IsLost(err) || errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrTooLarge)
+}
+
+// CheckDeletion returns an audit.ErrLastCopy if only the named backup has a good copy of bytes that a stream has in a
+// missing or damaged object. It reads the store only if the list of damage has entries.
+func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
+	damage, err := audit.List(ctx, m.Groups)
+	if err != nil || len(damage) == 0 {
+		return err
+	}
+	search := copySearch{store: m.Store, damaged: make(map[string]bool), present: make(map[string]bool)}
+	groups := make(map[uint32]bool)
+	for _, n := range damage {
+		if _, err := n.Check(ctx, m.Store); cold.IsLost(err) { // the list may lag behind a repair
+			search.damaged[n.Key], groups[n.Group] = true, true
+		} else if err != nil {
+			return err
+		}
+	}
+	wanted, err := search.endangered(ctx, slices.Sorted(maps.Keys(groups)))
+	if err != nil || len(wanted) == 0 {
+		return err
+	}
+	all, err := m.Backups(ctx)
+	if err != nil {
+		return err
+	}
+	stored, err := manifest.Backups(ctx, m.Store, 1)
+	if err != nil {
+		return err
+	}
+	var own, others []manifest.BackupID
+	for _, id := range stored {
+		switch {
+		case slices.ContainsFunc(all, func(s Status) bool { return s.Name == id.Name && s.Request == id.Request && s.Deleted }):
+		case id.Name == name:
+			own = append(own, id)
+		default:
+			others = append(others, id)
+		}
+	}
+	if wanted, err = search.copies(ctx, own, wanted); err != nil || len(wanted) == 0 {
+		return err
+	}
+	elsewhere, err := search.copies(ctx, others, wanted)
+	if err != nil {
+		return err
+	}
+	for _, s := range slices.SortedFunc(maps.Keys(wanted), func(a, b incarnation) int { return cmp.Compare(a.name, b.name) }) {
+		if slices.ContainsFunc(wanted[s], func(r span) bool { return !r.coveredBy(elsewhere[s]) }) {
+			return audit.LastCopy("backup %s has bytes of stream %s that the cluster cannot read, and no other backup has them", name, s.name)
+		}
+	}
+	return nil
+}
+
+// incarnation identifies a stream.
+type incarnation struct {
+	name stream.Name
+	id   uint64
+}
+
+// span is a range of a stream's positions.
+type span struct{ from, to uint64 }
+
+// coveredBy reports whether the others together include s. It sorts them.
+func (s span) coveredBy(others []span) bool {
+	slices.SortFunc(others, func(a, b span) int { return cmp.Compare(a.from, b.from) })
+	for _, o := range others {
+		if o.from <= s.from {
+			s.from = max(s.from, o.to)
+		}
+	}
+	return s.from >= s.to
+}
+
+// copySearch finds the backups' copies of the ranges that are in damaged objects.
+type copySearch struct {
+	store   objstore.Conditional
+	damaged map[string]bool // by key
+	present map[string]bool // caches whether an object exists
+}
+
+// endangered returns the ranges that the groups' checkpoints locate in damaged objects. If a checkpoint is older than such an
+// object, it keeps the former copy itself.
+func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incarnation][]span, error) {
+	found := make(map[incarnation][]span)
+	for _, group := range groups {
+		root, err := manifest.ReadRoot(ctx, c.store, group)
+		if err == nil {
+			err = c.eachRange(ctx, root, func(s incarnation, r span, key string) error {
+				if c.damaged[key] {
+					found[s] = append(found[s], r)
+				}
+				return nil
+			})
+		}
+		if unreadable(err) {
+			return nil, audit.LastCopy("group %d has damaged objects, and its checkpoint does not say which bytes they have (%v)", group, err)
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
+}
+
+// copies returns the parts of the wanted ranges that the backups have in objects without known damage.
+func (c *copySearch) copies(ctx context.Context, backups []manifest.BackupID, wanted map[incarnation][]span) (map[incarnation][]span, error) {
+	found := make(map[incarnation][]span)
+	visit := func(s incarnation, r span, key string) error {
+		for _, w := range wanted[s] {
+			if both := (span{max(r.from, w.from), min(r.to, w.to)}); both.from < both.to && !c.damaged[key] {
+				if exists, err := c.exists(ctx, key); !exists {
+					return err
+				}
+				found[s] = append(found[s], both)
+			}
+		}
+		return nil
+	}
+	for _, id := range backups {
+		parts, err := manifest.ReadBackupParts(ctx, c.store, id)
+		for _, part := range parts { // a split may have moved the streams since
+			if err == nil || unreadable(err) {
+				err = c.eachRange(ctx, &part.Root, visit)
+			}
+		}
+		if err != nil && !unreadable(err) { // what cannot be read repairs nothing
+			return nil, fmt.Errorf("backup %s: %w", id.Name, err)
+		}
+	}
+	return found, nil
+}
+
+func (c *copySearch) exists(ctx context.Context, key string) (bool, error) {
+	if _, known := c.present[key]; !known {
+		objstore.Forget(c.store, key) // a cache may remember an object that is gone
+		_, err := c.store.Stat(ctx, key)
+		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			return false, err
+		}
+		c.present[key] = err == nil
+	}
+	return c.present[key], nil
+}
+
+// eachRange calls visit for each flushed range of a root's streams, with the key of its object.
+func (c *copySearch) eachRange(ctx context.Context, root *manifest.Root, visit func(incarnation, span, string) error) error {
+	return manifest.Each(objstore.ReadOnce(ctx), c.store, root, func(_ string, entry []byte) error {
+		e, err := stream.DecodeEntry(entry)
+		if err != nil {
+			return err
+		}
+		s := e.Flushed()
+		from := s.From
+		for _, extent := range s.Extents {
+			if err := visit(incarnation{s.Name, s.ID}, span{from, extent.To}, coldobject.Of(root.Group, extent.Object).Key()); err != nil {
+				return err
+			}
+			from = extent.To
+		}
+		return nil
+	})
+}

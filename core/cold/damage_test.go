@@ -1,0 +1,129 @@
+package cold_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ursula/core/cold"
+	"ursula/core/cold/audit"
+	"ursula/core/cold/backup"
+	"ursula/core/cold/coldobject"
+	"ursula/core/replication/forward"
+	"ursula/core/stream"
+)
+
+// rot inverts a byte of an object's first block, and returns the damage.
+func (w *world) rot(t *testing.T, key string) cold.Damage {
+	t.Helper()
+	content, _, err := w.store.Read(t.Context(), key, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	content[1] ^= 0xff
+	if err := w.store.Put(t.Context(), key, content); err != nil {
+		t.Fatal(err)
+	}
+	d, err := cold.Damage{Key: key, Anywhere: true}.Check(t.Context(), w.store)
+	if !cold.IsLost(err) || d.Anywhere || d.Missing() {
+		t.Fatalf("the check of a rotten object finds %+v, %v", d, err)
+	}
+	return d
+}
+
+// oneGroup presents a group to a backup.Manager.
+type oneGroup struct{ *machineGroup }
+
+func (g oneGroup) Each(ctx context.Context, do func(context.Context, uint32) error) error {
+	return do(ctx, 0)
+}
+
+func (g oneGroup) Commit(_ context.Context, _ uint32, c *stream.Command) error { return g.do(*c).Err }
+
+func (g oneGroup) Metadata(_ context.Context, _ uint32, prefix string) (all []forward.Entry, _ error) {
+	g.view(func(m *stream.Machine) {
+		m.EachMetadata(prefix, func(key string, value []byte, version uint64) bool {
+			all = append(all, forward.Entry{Key: key, Value: value, Version: version})
+			return true
+		})
+	})
+	return all, nil
+}
+
+func TestDamageProtectsItsLastGoodCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const other = "bytes of an unrelated stream"
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.create("v1/victim", marker)
+		w.create("v1/gone", "x")
+		pass(time.Minute)
+		w.backUp("monday")
+		pass(time.Minute)
+		good := w.holding(t, marker)[0]
+		w.delete("v1/gone")
+		w.scrub(t) // moves the victim to a new object
+		state := w.group.Freeze()
+		bad := coldobject.ID{Object: state.Flushed("v1/victim").Extents[0].Object}.Key()
+		state.Release()
+		backups := &backup.Manager{Groups: oneGroup{w.group}, Store: w.store}
+		if err := backups.CheckDeletion(t.Context(), "monday"); err != nil {
+			t.Errorf("without damage: %v", err)
+		}
+
+		w.group.do(*cold.DamageNote{Damage: w.rot(t, bad)}.Add())
+		w.backUp("tuesday")
+		pass(time.Minute)
+		if n := w.group.Backups()[1]; n.To == 0 || n.Missing != 1 || n.FirstMissing != bad {
+			t.Errorf("a backup that needs %s: %+v", bad, n)
+		}
+		if err := backups.CheckDeletion(t.Context(), "monday"); !errors.Is(err, audit.ErrLastCopy) {
+			t.Errorf("the backup with the good copy: %v", err)
+		}
+		if err := backups.CheckDeletion(t.Context(), "tuesday"); err != nil {
+			t.Errorf("the backup with the damaged copy: %v", err)
+		}
+
+		w.dropBackups()
+		w.create("v1/other", other)
+		pass(time.Minute)
+		w.delete("v1/other")
+		if r := w.scrub(t)[0]; !r.Held || !slices.Contains(r.Damaged.Names, bad) {
+			t.Errorf("the scrub reports %+v", r)
+		}
+		w.wantObject(t, good, true)
+		if left := w.holding(t, other); len(left) > 0 {
+			t.Errorf("the damage also keeps %q", left)
+		}
+
+		w.delete("v1/victim")
+		if r := w.scrub(t)[0]; r.Held {
+			t.Errorf("without the stream, the scrub reports %+v", r)
+		}
+		w.wantObject(t, good, false)
+	})
+}
+
+func TestNoCheckpointBuildsOnARottenTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.create("v1/a", "a")
+		w.create("v1/gone", "x")
+		pass(time.Minute)
+		w.delete("v1/gone")
+		pass(time.Minute)
+		tables := w.rootOf(t).Tables
+		key := coldobject.ID{Object: tables[len(tables)-1].Blocks[0].Object}.Key()
+		w.rot(t, key)
+		w.create("v1/b", "b")
+		pass(time.Minute)
+		if slices.Contains(w.rootOf(t).Keys(), key) {
+			t.Errorf("the root still has %s", key)
+		}
+		w.checkPublished(t)
+	})
+}
