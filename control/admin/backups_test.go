@@ -66,3 +66,5 @@ func TestBackups(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func (s *shelf) CheckDeletion(context.Context, string) error { return nil }

@@ -54,6 +54,8 @@ var ErrUnavailable = errors.New("no node can do that now")
 // request, or report a status that never shows a change made at another node.
 // Methods may be called concurrently.
 type Client struct {
+	acceptLoss bool // see AcceptingLoss
+
 	addresses []*url.URL
 	secret    string
 	http      *http.Client
@@ -159,6 +161,9 @@ func (c *Client) callWithQuery(ctx context.Context, method, query string, body, 
 func (c *Client) callEncoded(ctx context.Context, method, query string, encoded []byte, into any, path ...string) error {
 	for i := range path {
 		path[i] = url.PathEscape(path[i])
+	}
+	if c.acceptLoss {
+		query = strings.Trim(query+"&"+acceptLossQuery+"=true", "&")
 	}
 	var failed error
 	verdict, uncertain := ErrUnreachable, false

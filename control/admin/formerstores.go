@@ -21,6 +21,7 @@ type FormerStore struct {
 type PurgeRequest struct {
 	Store       string `json:"store"`
 	WithBackups bool   `json:"with_backups,omitempty"` // also if the current store lacks its named backups
+	AcceptLoss  bool   `json:"accept_loss,omitempty"`  // also if it has the last good copy of damaged data
 }
 
 // Purged is the result of one request. The request must be repeated until Left is 0.

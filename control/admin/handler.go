@@ -17,6 +17,8 @@ import (
 	"ursula/control/placement"
 	"ursula/control/stores/moving"
 	"ursula/core/base/iolock"
+	"ursula/core/cold"
+	"ursula/core/cold/audit"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/httpapi/problem"
@@ -49,6 +51,8 @@ type Options struct {
 	// Digest hashes this node's replica of a group as of the first command whose index is at least from or, after timeout,
 	// in its current state. The error wraps ErrGroup if there is no such group.
 	Digest func(ctx context.Context, group uint32, from uint64, timeout time.Duration) (Digest, error)
+	// Damage returns the cluster's list of damage (see audit.List). It may be nil.
+	Damage func(ctx context.Context) ([]cold.DamageNote, error)
 	Log    *slog.Logger // for server errors; nil discards
 }
 
@@ -205,6 +209,9 @@ func (h *handler) add(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *handler) remove(w http.ResponseWriter, r *http.Request) error {
+	if err := h.checkLastCopy(r, r.PathValue("id")); err != nil {
+		return err
+	}
 	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
 		return list.Remove(r.PathValue("id"), now)
 	})
@@ -218,6 +225,11 @@ func (h *handler) replace(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	if body.ID == "" {
 		body.ID = id
+	}
+	if body.ID != id { // a member whose disk is replaced has stopped
+		if err := h.checkLastCopy(r, id); err != nil {
+			return err
+		}
 	}
 	runs := body.ID == id && h.cluster.Runs(r.Context(), id)
 	return h.change(w, r, func(list membership.List, now time.Time) (membership.List, error) {
@@ -384,6 +396,7 @@ var errorTable = problem.Table{
 	problem.On(errNoObject, http.StatusNotFound, codeNoObject),
 	problem.On(ErrNoFormerStore, http.StatusNotFound, "no-such-store"),
 	problem.On(moving.ErrNeeded, http.StatusConflict, "store-needed"),
+	problem.On(audit.ErrLastCopy, http.StatusConflict, "last-good-copy"),
 	problem.On(membership.ErrInvalid, http.StatusBadRequest, "invalid-member"),
 	problem.On(membership.ErrUnknown, http.StatusNotFound, "no-such-member"),
 	problem.On(membership.ErrExists, http.StatusConflict, "member-exists"),

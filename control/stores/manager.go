@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ursula/control/stores/moving"
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/heal"
@@ -42,6 +43,8 @@ type Node struct {
 	Lineage func(ctx context.Context, group uint32) (manifest.Lineage, error)
 	// KeepsBackup is backup.Manager.Keeps. It is required if the store has a manifest.
 	KeepsBackup func(ctx context.Context, group uint32, id manifest.BackupID) (bool, error)
+	// Damage returns the cluster's list of damage. It may be nil.
+	Damage func(ctx context.Context) ([]cold.DamageNote, error)
 }
 
 // Manager owns the object stores of a node: the current one, which gets all new objects, and the
@@ -68,7 +71,8 @@ type Manager struct {
 	healing sync.WaitGroup
 
 	node      Node
-	purging   chan struct{} // has an element during a purge
+	purging   chan struct{}               // has an element during a purge
+	verified  map[string]*moving.Verified // by the URL of a former store; protected by purging
 	stop      context.CancelFunc
 	migrating sync.WaitGroup
 }

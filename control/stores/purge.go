@@ -190,6 +190,15 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 		Options: m.moveOptions(k.Location, store, m.current), Last: manifest.IdentityKey, WithBackups: r.WithBackups,
 		Slice: max(purgeSlice, time.Since(began)), // so that checking many backups takes at most half of the time
 	}
+	if m.verified[k.URL] == nil {
+		m.verified = map[string]*moving.Verified{k.URL: {}}
+	}
+	purge.Verified, purge.AcceptLoss = m.verified[k.URL], r.AcceptLoss
+	if m.node.Damage != nil && !r.AcceptLoss {
+		if purge.Damage, err = m.node.Damage(ctx); err != nil {
+			return done, fmt.Errorf("read the list of damage: %w", err)
+		}
+	}
 	done.Deleted, done.Left, err = purge.Run(ctx, m.node.Catalog)
 	if err != nil || done.Left > 0 {
 		return done, err
@@ -197,6 +206,7 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 	if err := m.forget(k.Location); err != nil {
 		return done, fmt.Errorf("purge %s: %w", k.Name(), err)
 	}
+	m.verified = nil
 	m.options.Log.Info("purged a former store", "store", k.Name())
 	return done, nil
 }

@@ -1,12 +1,14 @@
 package stores
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"testing"
 	"time"
 
 	"ursula/control/stores/moving"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
@@ -31,4 +33,9 @@ func TestAPurgeSparesTheOriginalOfTruncatedMetadata(t *testing.T) {
 	if _, original := former.Stat(ctx, key); !errors.Is(err, moving.ErrNeeded) || original != nil {
 		t.Errorf("the purge returned %v; the only whole copy: %v", err, original)
 	}
+}
+
+func (noGroups) Verify(key string, content []byte) error {
+	id, _ := coldobject.ParseKey(key)
+	return coldobject.Verify(context.Background(), id, content)
 }

@@ -125,3 +125,5 @@ func TestBackupListShowsTheCheckOfTheStore(t *testing.T) {
 		t.Errorf("%v\n%s%s", err, out, warnings)
 	}
 }
+
+func (s *slow) CheckDeletion(context.Context, string) error { return nil }

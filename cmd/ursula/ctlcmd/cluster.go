@@ -106,19 +106,24 @@ func (c *connection) stateCommand(use, short string, state membership.State, ask
 }
 
 func newRemove(c *connection) *cobra.Command {
+	var acceptLoss bool
 	cmd := c.command("remove ID", "Remove a node, whether it is running or not", cobra.ExactArgs(1), func(args []string) (change, error) {
 		return change{
-			request: func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Remove(ctx, args[0]) },
+			request: func(ctx context.Context, a *admin.Client) (uint64, error) {
+				return a.AcceptingLoss(acceptLoss).Remove(ctx, args[0])
+			},
 			goal:    func(list uint64) admin.Goal { return admin.Left(args[0], list) },
 			wants:   []expectation{leaving(args[0])},
 			warning: "Removing node " + args[0] + " from",
 		}, usage.Wrap(membership.ValidID(args[0]))
 	})
+	addAcceptLoss(cmd, &acceptLoss)
 	confirm.AddFlag(cmd)
 	return cmd
 }
 
 func newReplace(c *connection) *cobra.Command {
+	var acceptLoss bool
 	cmd := c.command("replace [ID] ID=HOST:PORT", "Replace a node, or its disk", cobra.RangeArgs(1, 2),
 		func(args []string) (change, error) {
 			p, err := parsePeer(args[len(args)-1])
@@ -130,12 +135,15 @@ func newReplace(c *connection) *cobra.Command {
 				err = usage.Wrap(membership.ValidID(old))
 			}
 			return change{
-				request: func(ctx context.Context, a *admin.Client) (uint64, error) { return a.Replace(ctx, old, p) },
+				request: func(ctx context.Context, a *admin.Client) (uint64, error) {
+					return a.AcceptingLoss(acceptLoss).Replace(ctx, old, p)
+				},
 				goal:    func(list uint64) admin.Goal { return admin.Replaced(old, p.ID, list) },
 				wants:   wants,
 				warning: "Replacing node " + old + " and its disk with " + args[len(args)-1] + " in",
 			}, err
 		})
+	addAcceptLoss(cmd, &acceptLoss)
 	confirm.AddFlag(cmd)
 	cmd.Long = `Replace the disk of a node, or the node itself.
 

@@ -63,7 +63,7 @@ A group that needs a missing object deletes nothing, because an unreferenced obj
 		return printScrub(cmd.OutOrStdout(), result)
 	}
 	cmd.Flags().Var(quantity.DurationFlag(&timeout, time.Hour), "timeout", "maximum wait for completion")
-	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "resume deletions in groups that need missing objects")
+	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "resume deletions in groups that need missing or damaged objects")
 	confirm.AddFlag(cmd)
 	return cmd
 }
@@ -116,7 +116,7 @@ func scrubHolders(r *admin.ScrubResult) (lines []string) {
 			lines = append(lines, fmt.Sprintf("group %d: no leader has scrubbed its objects", g.Group))
 		}
 		if g.Held {
-			lines = append(lines, fmt.Sprintf("group %d, which deletes nothing while objects are missing; see --accept-loss", g.Group))
+			lines = append(lines, fmt.Sprintf("group %d, which keeps what may repair missing or damaged objects; run ursula ctl cold repair, or see --accept-loss", g.Group))
 		}
 		forked, expired, damaged = joinSamples(forked, g.Forked), joinSamples(expired, g.Expired), joinSamples(damaged, g.Damaged)
 		backups = append(backups, g.Backups...)

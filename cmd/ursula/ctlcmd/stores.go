@@ -61,6 +61,7 @@ func newCreateBackup(c *connection) *cobra.Command {
 
 func newDeleteBackup(c *connection) *cobra.Command {
 	var wait waitFlags
+	var acceptLoss bool
 	cmd := &cobra.Command{
 		Use:   "delete NAME",
 		Short: "Delete a backup and the objects that only it references",
@@ -74,14 +75,20 @@ func newDeleteBackup(c *connection) *cobra.Command {
 		if err := confirm.Ask(cmd, "Deleting backup %s of the server at %s", args[0], c.target()); err != nil {
 			return err
 		}
-		if err := client.DeleteBackup(cmd.Context(), args[0]); err != nil {
+		if err := client.AcceptingLoss(acceptLoss).DeleteBackup(cmd.Context(), args[0]); err != nil {
 			return err
 		}
 		return wait.awaitBackup(cmd, client, args[0], backupDeleted(args[0]))
 	}
+	addAcceptLoss(cmd, &acceptLoss)
 	confirm.AddFlag(cmd)
 	wait.add(cmd)
 	return cmd
+}
+
+// addAcceptLoss adds the flag without which a server refuses to remove the last good copy of damaged data.
+func addAcceptLoss(cmd *cobra.Command, accept *bool) {
+	cmd.Flags().BoolVar(accept, "accept-loss", false, "go on even if that removes the last good copy of damaged data")
 }
 
 // warnOfChangingStore says that a complete backup may be spread over two stores. It is only advice, so it ignores errors.
@@ -116,8 +123,8 @@ func backupCreated(id manifest.BackupID) backupGoal {
 		case !found || b.Deleted:
 			return b, false, fmt.Errorf("another command has deleted backup %s meanwhile", id.Name)
 		case b.Damaged():
-			return b, false, fmt.Errorf("backup %s is incomplete because the store lacks objects. It is kept for a partial restore; "+
-				"ursula ctl cold verify lists the affected streams", id.Name)
+			return b, false, fmt.Errorf("backup %s is incomplete because objects are missing or damaged. It is kept for a partial restore; "+
+				"keep older backups, and run ursula ctl cold repair", id.Name)
 		}
 		return b, b.Complete(), nil
 	}
@@ -318,6 +325,7 @@ while the store may still be needed. Files and objects that Ursula did not write
 		return nil
 	}
 	cmd.Flags().BoolVar(&request.WithBackups, "with-backups", false, "also delete named backups that the current store does not have")
+	addAcceptLoss(cmd, &request.AcceptLoss)
 	confirm.AddFlag(cmd)
 	return cmd
 }
@@ -329,6 +337,10 @@ func (s formerStore) purge(cmd *cobra.Command, request admin.PurgeRequest) error
 			return err
 		}
 		deleted += done.Deleted
+		if done.Deleted == 0 && done.Left > 0 {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: verifying the copies in the current store\n", s.Node)
+			continue
+		}
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s: deleted %d objects, %d left\n", s.Node, deleted, done.Left)
 		if done.Left == 0 {
 			return nil

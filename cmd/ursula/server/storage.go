@@ -103,7 +103,7 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 	n, parts, groups := s.node, s.node.Cold(), s.node.ReplicaSet()
 	s.stores.Start(stores.Node{
 		Catalog: node.Catalog{Groups: groups}, CatchUp: node.Catalog{Groups: groups}.CatchUp, Leads: groups.Leads, Groups: n.Groups,
-		Identity: parts.Identity.Read, Lineage: parts.Groups.Lineage, KeepsBackup: parts.Backups.Keeps,
+		Identity: parts.Identity.Read, Lineage: parts.Groups.Lineage, KeepsBackup: parts.Backups.Keeps, Damage: parts.Damage,
 	})
 	audited := parts.Audit
 	audited.Self = s.config.Cluster.NodeID

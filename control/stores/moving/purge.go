@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
@@ -27,12 +28,19 @@ type Purge struct {
 	Last string
 	// WithBackups allows deleting named backups that the current store does not have.
 	WithBackups bool
-	// Slice is how long one Run keeps deleting.
+	// AcceptLoss allows deleting the last good copy of damaged data.
+	AcceptLoss bool
+	// Damage is the cluster's list of damage.
+	Damage []cold.DamageNote
+	// Verified carries the check of the copies from one Run to the next. If it is nil, each Run checks all.
+	Verified *Verified
+	// Slice is how long one Run keeps checking copies, and how long it keeps deleting.
 	Slice time.Duration
 }
 
 // Run returns how many objects it deleted and how many are left; call it again until none is left. It deletes nothing and
-// fails with ErrNeeded unless the current store is a different store, and has every object that the state references.
+// fails with ErrNeeded unless the current store is a different store, has every object that the state references, and has
+// no damaged copy of a good original.
 func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error) {
 	stages, sizes, err := p.stages(ctx)
 	left = len(slices.Concat(stages...))
@@ -51,8 +59,13 @@ func (p Purge) Run(ctx context.Context, c Catalog) (deleted, left int, err error
 	if err := p.check(ctx, c, stages[0]); err != nil {
 		return 0, left, err
 	}
-	if err := p.checkSizes(ctx, sizes); err != nil {
-		return 0, left, err
+	if !p.AcceptLoss {
+		if err := p.checkDamage(ctx, c, sizes); err != nil {
+			return 0, left, err
+		}
+		if done, err := p.verify(ctx, c, sizes); !done {
+			return 0, left, err
+		}
 	}
 	end := time.Now().Add(p.Slice)
 	for _, keys := range stages {
@@ -96,19 +109,6 @@ func (p Purge) stages(ctx context.Context) ([][]string, map[string]int64, error)
 		}
 	}
 	return [][]string{backups, records, objects, last}, sizes, nil
-}
-
-// checkSizes refuses to delete the original of a truncated copy.
-func (p Purge) checkSizes(ctx context.Context, originals map[string]int64) error {
-	for copied, err := range p.Current.List(objstore.ListAll(ctx), "") {
-		if err != nil {
-			return err
-		}
-		if size := originals[copied.Key]; copied.Size < size {
-			return fmt.Errorf("%w: the current store has only %d of the %d bytes of %s: copy that object again", ErrNeeded, copied.Size, size, copied.Key)
-		}
-	}
-	return nil
 }
 
 func (p Purge) check(ctx context.Context, c Catalog, backups []string) error {

@@ -92,3 +92,23 @@ func TestPurgeRefusesAStoreThatIsNeeded(t *testing.T) {
 		}
 	}
 }
+
+func TestPurgeVerifiesContents(t *testing.T) {
+	p := purgeOf(t, faultfs.New())
+	p.Verified = new(moving.Verified)
+	original, err := p.Former.Stat(t.Context(), purged[2])
+	if err := errors.Join(err, p.Current.Put(t.Context(), purged[2], make([]byte, original.Size))); err != nil {
+		t.Fatal(err)
+	}
+	before := keys(t, p.Former)
+	for range purged { // each call checks one copy
+		_, _, err = p.Run(t.Context(), state{purged})
+	}
+	if got := keys(t, p.Former); !errors.Is(err, moving.ErrNeeded) || !strings.Contains(err.Error(), "cold repair") || got != before {
+		t.Errorf("%v; the store has %s", err, got)
+	}
+	p.AcceptLoss = true
+	if deleted, _, err := p.Run(t.Context(), state{purged}); deleted == 0 || err != nil {
+		t.Errorf("with consent: deleted %d, %v", deleted, err)
+	}
+}

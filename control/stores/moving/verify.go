@@ -1,0 +1,149 @@
+package moving
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"ursula/core/cold"
+	"ursula/core/cold/audit"
+	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
+)
+
+// Verified is the progress of the check that precedes a purge, which may take many calls of Purge.Run.
+type Verified struct {
+	key string    // the copies up to this key are intact
+	at  time.Time // of the last call
+}
+
+// verifiedFor is how long after a call of Purge.Run the next one trusts its checks.
+const verifiedFor = 10 * time.Minute
+
+// verify reads the current store's copies of the originals for about p.Slice, and reports whether all are checked. It refuses
+// to delete the good original of a damaged copy.
+func (p Purge) verify(ctx context.Context, c Catalog, originals map[string]int64) (done bool, err error) {
+	v := p.Verified
+	if v == nil {
+		v = new(Verified)
+	} else if time.Since(v.at) > verifiedFor {
+		v.key = ""
+	}
+	end, progress := time.Now().Add(p.Slice), false
+	for _, key := range slices.Sorted(maps.Keys(originals)) {
+		if key <= v.key {
+			continue
+		}
+		if progress && p.Verified != nil && !time.Now().Before(end) {
+			return false, nil
+		}
+		if err := p.checkCopy(ctx, c, key); err != nil {
+			return false, err
+		}
+		v.key, v.at, progress = key, time.Now(), true
+	}
+	v.at = time.Now()
+	return true, nil
+}
+
+// checkCopy fails if the current store's copy of an object is damaged, unless the original has the same damage.
+func (p Purge) checkCopy(ctx context.Context, c Catalog, key string) error {
+	id, _ := coldobject.ParseAnyKey(key)
+	copied, err := p.content(ctx, p.Current, key)
+	if copied == nil || c.Verify(id.Key(), copied) == nil {
+		return err // Purge.check has found all objects that are needed
+	}
+	original, err := p.content(ctx, p.Former, key)
+	if original == nil || bytes.Equal(original, copied) {
+		return err
+	}
+	damage := "the current store's copy of " + key + " is damaged"
+	if len(copied) < len(original) {
+		damage = fmt.Sprintf("the current store has only %d of the %d bytes of %s", len(copied), len(original), key)
+	}
+	return fmt.Errorf("%w: %w", ErrNeeded, audit.LastCopy("%s", damage))
+}
+
+// content reads an object, up to p.MaxObject bytes and bypassing caches. It returns nil if there is none.
+func (p Purge) content(ctx context.Context, store objstore.Store, key string) ([]byte, error) {
+	ctx = objstore.ReadOnce(ctx)
+	objstore.Forget(store, key)
+	object, err := store.Stat(ctx, key)
+	content, n := make([]byte, min(object.Size, p.MaxObject)), 0
+	if err == nil && len(content) > 0 {
+		n, err = store.Get(ctx, key, content, 0)
+	}
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, nil
+	} else if err != nil && err != io.EOF {
+		return nil, err
+	}
+	return content[:n], nil
+}
+
+// checkDamage refuses to delete what may repair an object on the list of damage: its original, or an older object with
+// some of its ranges, which the current store no longer has.
+func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]int64) error {
+	for _, n := range p.Damage {
+		if _, err := n.Check(ctx, p.Current); err == nil {
+			continue // it is repaired, or another member's copy
+		} else if !cold.IsLost(err) {
+			return err
+		}
+		if err := p.checkCopy(ctx, c, n.Key); err != nil {
+			return err
+		}
+		bad, _ := coldobject.ParseAnyKey(n.Key)
+		wanted, err := readIndex(ctx, p.Current, bad)
+		if err != nil {
+			return err
+		}
+		for _, key := range slices.Sorted(maps.Keys(originals)) {
+			id, ok := coldobject.ParseKey(key)
+			if !ok || id.Group > bad.Group || id.Group == bad.Group && id.Object >= bad.Object {
+				continue
+			}
+			if _, err := p.Current.Stat(ctx, key); err == nil {
+				continue
+			} else if !errors.Is(err, objstore.ErrNotFound) {
+				return err
+			}
+			if index, err := readIndex(ctx, p.Former, id); err != nil {
+				return err
+			} else if wanted == nil || index == nil || overlap(wanted, index) {
+				return fmt.Errorf("%w: %w", ErrNeeded, audit.LastCopy("%s is damaged, and this store's %s may have its bytes", n.Key, key))
+			}
+		}
+	}
+	return nil
+}
+
+// readIndex returns an object's index, or nil if that is missing or damaged.
+func readIndex(ctx context.Context, store objstore.Store, id coldobject.ID) (index *coldobject.Index, err error) {
+	object, err := store.Stat(ctx, id.Key())
+	if err == nil {
+		index, err = coldobject.ReadIndex(objstore.ReadOnce(ctx), objstore.Source{Store: store, Key: id.Key()}, id, object.Size)
+	}
+	if cold.IsLost(err) {
+		return nil, nil
+	}
+	return index, err
+}
+
+// overlap reports whether two objects have a byte of the same stream. Tables belong to no incarnation.
+func overlap(a, b *coldobject.Index) bool {
+	byID := make(map[uint64][]coldobject.Entry)
+	for _, e := range a.Entries() {
+		byID[e.ID] = append(byID[e.ID], e)
+	}
+	return slices.ContainsFunc(b.Entries(), func(x coldobject.Entry) bool {
+		return x.ID != 0 && slices.ContainsFunc(byID[x.ID], func(y coldobject.Entry) bool {
+			return x.Name == y.Name && x.From < y.To && y.From < x.To
+		})
+	})
+}
