@@ -31,6 +31,7 @@ func (m *Member) Reclaim(ctx context.Context) error {
 	if !m.stores.Writable() {
 		return errUnverified
 	}
+	m.stores.ForgetDirectories()
 	return m.Node.Reclaim(ctx)
 }
 

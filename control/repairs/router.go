@@ -96,6 +96,13 @@ func (r *Router) others() []placement.MemberStatus {
 	return slices.DeleteFunc(slices.Clone(r.peers.Status().Members), func(m placement.MemberStatus) bool { return m.ID == r.self.id })
 }
 
+// all returns others, and this member.
+func (r *Router) all() []placement.MemberStatus {
+	var self placement.MemberStatus
+	self.ID, self.Reachable = r.self.id, true
+	return append(r.others(), self)
+}
+
 // askAll calls ask concurrently for each of the members that is reachable, and returns the ids of those without an answer.
 func (r *Router) askAll(ctx context.Context, members []placement.MemberStatus, limit time.Duration,
 	ask func(context.Context, int, admin.RepairMember) error,
@@ -140,6 +147,9 @@ func (r *Router) Describe(ctx context.Context) (repair.Description, error) {
 // Reclaim implements repair.Cluster.
 func (r *Router) Reclaim(ctx context.Context) error {
 	_, err := atLeader(r, 0, func(m admin.RepairMember) (any, error) { return nil, m.Reclaim(ctx) })
+	if err == nil && !r.self.stores.Location().Shared() { // each member has a store of its own
+		r.askAll(ctx, r.all(), memberTimeout, func(ctx context.Context, _ int, m admin.RepairMember) error { return m.Reclaim(ctx) })
+	}
 	return err
 }
 
@@ -182,9 +192,7 @@ func (r *Router) Put(ctx context.Context, group uint32, key string, content []by
 // recheck calls Recheck on all members. One that misses the call drops a cached copy when a read finds it damaged, and
 // checks its damage regularly.
 func (r *Router) recheck(ctx context.Context, key string, limit time.Duration) {
-	all := append(r.others(), placement.MemberStatus{})
-	all[len(all)-1].ID, all[len(all)-1].Reachable = r.self.id, true
-	r.askAll(ctx, all, limit, func(ctx context.Context, _ int, m admin.RepairMember) error { return m.Recheck(ctx, key) })
+	r.askAll(ctx, r.all(), limit, func(ctx context.Context, _ int, m admin.RepairMember) error { return m.Recheck(ctx, key) })
 }
 
 // Salvage implements repair.Cluster.

@@ -13,6 +13,16 @@ import (
 // allows the creation of an identity that has been lost, which only an operator's repair may ask for.
 func (m *Manager) Claimable() objstore.Conditional { return m.claimable }
 
+// directoryMaker is a dirstore.Store, or a store that wraps one.
+type directoryMaker interface{ ForgetDirectories() }
+
+// ForgetDirectories lets a store on a disk create the directories again that have been removed from it.
+func (m *Manager) ForgetDirectories() {
+	if m.onDisk != nil {
+		m.onDisk.ForgetDirectories()
+	}
+}
+
 // Former returns the stores that the node has left and not purged.
 func (m *Manager) Former() []objstore.Location {
 	all := m.needed()

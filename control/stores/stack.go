@@ -63,6 +63,7 @@ type Stack struct {
 	options   Options
 	closers   []func()
 	versioned objstore.VersionKeeper // the current store, if it can tell
+	onDisk    directoryMaker         // the current store, if it is a directory
 }
 
 // Location returns where the current store is.
@@ -110,6 +111,7 @@ func (s *Stack) open(l objstore.Location, cache blockcache.Options) (objects obj
 	current := l.URL == s.options.Store.URL
 	if current {
 		s.versioned, _ = store.(objstore.VersionKeeper)
+		s.onDisk, _ = store.(directoryMaker)
 	}
 	documents = store
 	if !l.Shared() {

@@ -216,6 +216,14 @@ func (b *Store) prepare(dir string) error {
 	return nil
 }
 
+// ForgetDirectories makes later writes create their directories again. Until then, a write fails if its directory has
+// been removed, since the volume may not be mounted. A store that has become empty is still refused.
+func (b *Store) ForgetDirectories() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	clear(b.durable)
+}
+
 func (b *Store) isDurable(dir string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -3,7 +3,6 @@ package leader
 import (
 	"context"
 	"errors"
-	"io"
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
@@ -95,13 +94,15 @@ func (n *Node) check(ctx context.Context, key string) (condition, error) {
 	return intact, err
 }
 
-// probe checks only whether an object exists, on any member and in any store.
+// probe checks only whether an object exists, on any member and in any store. A read would not do: a file that was
+// removed stays readable while it is open.
 func (n *Node) probe(ctx context.Context, key string) (condition, error) {
-	_, err := n.options.Objects.Get(objstore.ReadOnce(ctx), key, make([]byte, 1), 0)
+	objstore.Forget(n.options.Objects, key)
+	object, err := n.options.Objects.Stat(ctx, key)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return missing, nil
-	case err == io.EOF:
+	case err == nil && object.Size == 0:
 		return damaged, nil
 	}
 	return intact, err
