@@ -107,7 +107,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	}
 	s.AllGroups = s
 	s.Repair = leader.Options{
-		Flusher: s.flusher, Objects: objects, Groups: s.Count, Identity: s.Identity.Read, Ancestors: s.ancestors, Heartbeats: true, Log: o.Logger,
+		Flusher: s.flusher, Objects: objects, Groups: s.Count, Identity: s.Identity.Read, Origin: s.origin, Heartbeats: true, Log: o.Logger,
 		Damage: s.Damage,
 	}
 	return nil
@@ -143,12 +143,29 @@ func (s *objectStore) all() (all []*coldGroup) {
 	return all
 }
 
-// ancestors implements leader.Options.Ancestors.
-func (s *objectStore) ancestors(group uint32) (value []byte) {
-	if g := s.groups.Get(group); g != nil {
-		g.View(func(m *stream.Machine) { value, _ = m.Metadata(search.AncestorsKey) })
+// origin implements leader.Options.Origin. Only a replica knows its group's parent, so the result ends with the first
+// ancestor that has no replica here.
+func (s *objectStore) origin(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error) {
+	l, err := s.Lineage(ctx, group)
+	if err != nil {
+		return nil, err
 	}
-	return value
+	restored, err := s.groups.Entry(ctx, group, "", search.AncestorsKey)
+	if err != nil {
+		return nil, err
+	}
+	origin, parent := search.NewOrigin(id, group, l, restored.Value), group
+	if g := s.groups.Get(group); g != nil {
+		g.View(func(m *stream.Machine) { _, parent = m.ForeignObjects(nil) })
+	}
+	if parent < group {
+		inherited, err := s.origin(ctx, id, parent)
+		if err != nil {
+			return nil, err
+		}
+		origin.Inherit(inherited)
+	}
+	return origin, nil
 }
 
 // outdated makes readers of the object store ask a node about a stream that the last checkpoint describes wrongly.

@@ -17,6 +17,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
 )
 
@@ -30,8 +31,9 @@ type Options struct {
 	Documents objstore.Conditional // nil without a manifest
 	// Damage returns the part of the list of damage that is in this node's replicas.
 	Damage func() []cold.DamageNote
-	// Ancestors returns the value of a group's metadata entry search.AncestorsKey.
-	Ancestors func(group uint32) []byte
+	// Origin returns the origin of a group's state, with those of the groups that it was split from. If it is nil, only
+	// the group's own lineage counts.
+	Origin func(ctx context.Context, id manifest.StoreIdentity, group uint32) (*search.Origin, error)
 	// Heartbeats is true if the leader of group 0 writes heartbeats. It is false only in tests without a node.
 	Heartbeats bool
 	Log        *slog.Logger
@@ -55,9 +57,6 @@ func New(o Options) *Node {
 	}
 	if o.Damage == nil {
 		o.Damage = func() []cold.DamageNote { return nil }
-	}
-	if o.Ancestors == nil {
-		o.Ancestors = func(uint32) []byte { return nil }
 	}
 	return &Node{options: o, surveys: make(map[uint32]*survey)}
 }

@@ -44,7 +44,10 @@ func (n *Node) Objects(ctx context.Context, q repair.Query) (repair.ObjectPage, 
 // origin must be called after the state that it describes is frozen.
 func (n *Node) origin(ctx context.Context, g cold.Group) (*search.Origin, error) {
 	id, err := n.options.Identity(ctx)
-	return search.NewOrigin(id, g.ID(), g.Lineage(), n.options.Ancestors(g.ID())), err
+	if err != nil || n.options.Origin == nil {
+		return search.NewOrigin(id, g.ID(), g.Lineage(), nil), err
+	}
+	return n.options.Origin(ctx, id, g.ID())
 }
 
 // Ranges implements repair.Cluster. A lost object has no index to tell its streams, so the pages together scan the group once.
