@@ -66,7 +66,7 @@ func (c repairClient) send(ctx context.Context, name string, query url.Values, b
 		return causedProblem{p, repair.ErrUnsupported}
 	case p.Status == http.StatusNotFound:
 		return repair.ErrUnsupported
-	case p.Code == codeRefused, p.Status == http.StatusBadRequest, p.Status == http.StatusRequestEntityTooLarge:
+	case p.Code == codeRefused, p.Status == http.StatusRequestEntityTooLarge:
 		return causedProblem{p, repair.ErrRefused}
 	}
 	return err
