@@ -212,7 +212,8 @@ func (r *Router) Finish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	errs := make([]error, d.Groups) // a group that fails must not keep the others from their checkpoints
+	r.recheck(ctx, "", recheckTimeout) // checkpoints and holds go by the list of damage
+	errs := make([]error, d.Groups)    // a group that fails must not keep the others from their checkpoints
 	var initial errgroup.Group
 	initial.SetLimit(parallelRenewals)
 	for group := d.Groups - 1; group > 0; group-- {

@@ -38,6 +38,7 @@ func mend(t *testing.T, test func(*testing.T, mending)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
+		synctest.Wait() // for the first checkpoint, so that the test's streams share an object
 		test(t, mending{w, w.leader(), t})
 	})
 }
@@ -222,7 +223,6 @@ func TestReclaimLeavesTheStoresOfOthersAlone(t *testing.T) {
 			},
 		} {
 			mend(t, func(t *testing.T, m mending) {
-				synctest.Wait()
 				for key := range m.copyStore() {
 					m.ok(m.store.Delete(t.Context(), key))
 				}
