@@ -74,17 +74,8 @@ func (s stored) eachReadable(ctx context.Context, from, to uint64, visit func(at
 
 // check reads a whole object. An error means that its condition is unknown.
 func (n *Node) check(ctx context.Context, key string) (condition, error) {
-	s := n.open(key)
-	index, err := s.index(ctx)
-	if err == nil {
-		var size uint64
-		for _, e := range index.Entries() {
-			size = max(size, e.Offset+e.To-e.From)
-		}
-		for at := uint64(0); at < size && err == nil; at += readStep {
-			_, err = s.read(ctx, at, min(at+readStep, size))
-		}
-	}
+	objstore.Forget(n.options.Objects, key)
+	_, err := cold.Damage{Key: key, Anywhere: true}.Check(ctx, n.options.Objects)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return missing, nil
