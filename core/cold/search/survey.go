@@ -3,13 +3,16 @@ package search
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 
+	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
+	"ursula/core/replication/group"
 	"ursula/core/stream"
 )
 
@@ -97,12 +100,36 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 		var part *manifest.BackupPart
 		if part, err = manifest.ReadBackup(ctx, conditional(s.Store), backup, group); err == nil {
 			root = &part.Root
+			err = s.addLineage(ctx, root)
 		}
 	}
 	if isAbsence(err) {
 		return nil, nil
 	}
 	return root, err
+}
+
+// addLineage gives the root of a backup's part its lineage, which only its metadata entries have.
+// Without them, the part proves less.
+func (s *survey) addLineage(ctx context.Context, root *manifest.Root) error {
+	if len(root.Lineage) > 0 || root.Earlier != nil {
+		return nil
+	}
+	metadata, err := cold.ReadMetadata(ctx, s.Store, root)
+	if isAbsence(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	state, err := stream.NewRebuild(nil, root.State, metadata)
+	if err != nil {
+		return nil
+	}
+	var lineage manifest.Lineage
+	if value, _ := state.Machine(nil).Metadata(group.LineageKey); json.Unmarshal(value, &lineage) == nil {
+		root.Lineage = lineage.At(max(root.Applied, lineage.Head().First))
+	}
+	return nil
 }
 
 func (s *survey) addRoot(_ int, root *manifest.Root) error {
