@@ -84,6 +84,7 @@ func repairRoutes(c repair.Cluster) []route {
 			part, err := c.Read(ctx, r)
 			return part, readError(err)
 		}),
+		repairStep("list", maxBody, func(ctx context.Context, l repair.Listing) (any, error) { return c.List(ctx, l) }),
 		repairStep("read-stream", maxBody, func(ctx context.Context, r repair.StreamRead) (any, error) {
 			data, err := c.ReadStream(ctx, r.Stream(), r.From, r.To)
 			return streamBytes{data}, readError(err)

@@ -66,7 +66,7 @@ func (c repairClient) send(ctx context.Context, name string, query url.Values, b
 		return causedProblem{p, repair.ErrUnsupported}
 	case p.Status == http.StatusNotFound:
 		return repair.ErrUnsupported
-	case p.Code == codeRefused, p.Status == http.StatusRequestEntityTooLarge:
+	case p.Code == codeRefused, WrongSecret(err), p.Status == http.StatusRequestEntityTooLarge:
 		return causedProblem{p, repair.ErrRefused}
 	}
 	return err
@@ -109,6 +109,12 @@ func (c repairClient) Ranges(ctx context.Context, q repair.Query) (page repair.R
 func (c repairClient) Read(ctx context.Context, r repair.Read) (part repair.Part, err error) {
 	err = c.step(ctx, "read", r, &part)
 	return part, err
+}
+
+// List implements repair.Cluster.
+func (c repairClient) List(ctx context.Context, l repair.Listing) (page repair.ListingPage, err error) {
+	err = c.step(ctx, "list", l, &page)
+	return page, err
 }
 
 // ReadStream implements repair.Cluster.

@@ -62,6 +62,21 @@ func (m *Member) Read(ctx context.Context, r repair.Read) (part repair.Part, err
 	return part, err
 }
 
+// List implements repair.Cluster.
+func (m *Member) List(ctx context.Context, l repair.Listing) (page repair.ListingPage, err error) {
+	if l.Copy == nil {
+		return m.Node.List(ctx, l)
+	}
+	err = m.stores.ReadCopy(ctx, l.Copy.Store.URL, func(store objstore.Store) (err error) {
+		page, err = leader.ListFrom(ctx, store, l)
+		return err
+	})
+	if errors.Is(err, admin.ErrNoFormerStore) {
+		err = fmt.Errorf("%w: %w", repair.ErrRefused, err)
+	}
+	return page, err
+}
+
 // Recheck implements admin.RepairMember.
 func (m *Member) Recheck(ctx context.Context, key string) error {
 	if key != "" {

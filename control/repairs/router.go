@@ -168,11 +168,31 @@ func (r *Router) Read(ctx context.Context, read repair.Read) (repair.Part, error
 	if read.Copy == nil {
 		return atLeader(r, read.Group, func(m admin.RepairMember) (repair.Part, error) { return m.Read(ctx, read) })
 	}
-	id := read.Copy.Node
-	if id != r.self.id && !slices.ContainsFunc(r.others(), func(m placement.MemberStatus) bool { return m.ID == id }) {
-		return repair.Part{}, fmt.Errorf("%w: there is no member %q", repair.ErrRefused, id)
+	m, err := r.holder(read.Copy)
+	if err != nil {
+		return repair.Part{}, err
 	}
-	return r.member(id).Read(ctx, read)
+	return m.Read(ctx, read)
+}
+
+// List implements repair.Cluster.
+func (r *Router) List(ctx context.Context, l repair.Listing) (repair.ListingPage, error) {
+	if l.Copy == nil {
+		return r.self.List(ctx, l)
+	}
+	m, err := r.holder(l.Copy)
+	if err != nil {
+		return repair.ListingPage{}, err
+	}
+	return m.List(ctx, l)
+}
+
+// holder returns the member that has a copy.
+func (r *Router) holder(c *repair.Copy) (admin.RepairMember, error) {
+	if c.Node != r.self.id && !slices.ContainsFunc(r.others(), func(m placement.MemberStatus) bool { return m.ID == c.Node }) {
+		return nil, fmt.Errorf("%w: there is no member %q", repair.ErrRefused, c.Node)
+	}
+	return r.member(c.Node), nil
 }
 
 // ReadStream implements repair.Cluster.

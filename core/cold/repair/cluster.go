@@ -35,6 +35,8 @@ type Cluster interface {
 	Ranges(ctx context.Context, q Query) (RangePage, error)
 	// Read reads a part of a stored object, without verifying it. The error wraps objstore.ErrNotFound if there is none.
 	Read(ctx context.Context, r Read) (Part, error)
+	// List returns a page of the cold objects and backups' parts in a store.
+	List(ctx context.Context, l Listing) (ListingPage, error)
 	// ReadStream is a search.ReadFunc.
 	ReadStream(ctx context.Context, s *search.Stream, from, to uint64) ([]byte, error)
 	// Put stores a whole object under its key, or a backup's part. It refuses one that fails verification, or does not fit
@@ -161,6 +163,19 @@ type Read struct {
 type Part struct {
 	Size int64  `json:"size"`           // of the whole object
 	Data []byte `json:"data,omitempty"` // shorter than asked at the object's end
+}
+
+// Listing asks for a page of a store's keys.
+type Listing struct {
+	Copy   *Copy  `json:"copy,omitempty"` // nil for the current store
+	Prefix string `json:"prefix,omitempty"`
+	After  string `json:"after,omitempty"` // Next of the previous page
+}
+
+// ListingPage lists objects in the order of their keys. It sets only their Key and Size.
+type ListingPage struct {
+	Objects []Object `json:"objects"`
+	Next    string   `json:"next,omitempty"` // "" on the last page
 }
 
 // StreamRead has the arguments of ReadStream that a server uses.

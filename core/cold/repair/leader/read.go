@@ -76,3 +76,32 @@ func (n *Node) ReadStream(ctx context.Context, s *search.Stream, from, to uint64
 	}
 	return data, nil
 }
+
+// listingSize is the number of keys on a page of a listing. Each page lists the store from its beginning.
+const listingSize = 50_000
+
+// List implements repair.Cluster.
+func (n *Node) List(ctx context.Context, l repair.Listing) (repair.ListingPage, error) {
+	if l.Copy != nil {
+		return repair.ListingPage{}, refuse("the store %s is unknown", l.Copy.Store)
+	}
+	return ListFrom(ctx, n.options.Objects, l)
+}
+
+// ListFrom lists the objects of a store that ReadFrom reads.
+func ListFrom(ctx context.Context, store objstore.Store, l repair.Listing) (page repair.ListingPage, _ error) {
+	for o, err := range store.List(ctx, l.Prefix) {
+		if err != nil {
+			return repair.ListingPage{}, err
+		}
+		if _, ok := coldobject.ParseAnyKey(o.Key); o.Key < l.After || !ok && !manifest.IsBackupKey(o.Key) {
+			continue
+		}
+		if len(page.Objects) == listingSize {
+			page.Next = o.Key
+			break
+		}
+		page.Objects = append(page.Objects, repair.Object{Key: o.Key, Size: o.Size})
+	}
+	return page, nil
+}
