@@ -1,0 +1,242 @@
+package repair
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"slices"
+	"sync"
+
+	"ursula/core/base/iolock"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
+	"ursula/core/objstore"
+)
+
+// Source is where a run looks for copies.
+type Source struct {
+	Name   string
+	Stores []objstore.Store // are only read
+	// Versions says that the objects are from different times. There is a store for each version of a key.
+	Versions bool
+	Own      bool  // see search.Place
+	Err      error // why it could not be opened
+}
+
+// maxFailures is the number of failed reads in a row after which a source is given up.
+const maxFailures = 16
+
+var errUnreachable = errors.New("it does not answer")
+
+// sources are the Sources of a run.
+type sources struct {
+	options Options
+	cluster Description
+
+	opening iolock.Mutex
+	opened  bool
+	all     []*source
+
+	mu      sync.Mutex
+	current *finder
+}
+
+// source is a Source with its failures.
+type source struct {
+	Source
+	progress *Progress
+
+	mu       sync.Mutex
+	failure  error // the first one, or the one for which it was given up
+	failures int   // in a row
+	givenUp  bool
+}
+
+// finder searches the sources that were not given up when it was made.
+type finder struct {
+	*search.Search
+	places  []search.Place
+	sources []*source
+}
+
+func newSources(d Description, o Options) *sources { return &sources{options: o, cluster: d} }
+
+// use calls do, and again if that has failed because a source had to be given up.
+func (s *sources) use(ctx context.Context, do func(*finder) error) error {
+	s.open(ctx)
+	for {
+		f := s.finder()
+		if err := do(f); err == nil || ctx.Err() != nil || !f.outdated() {
+			return err
+		}
+	}
+}
+
+func (s *sources) open(ctx context.Context) {
+	s.opening.Lock()
+	defer s.opening.Unlock()
+	if s.opened {
+		return
+	}
+	s.opened = true
+	for _, given := range s.options.Open(ctx, s.cluster) {
+		each := &source{Source: given, progress: s.options.Progress, failure: given.Err, givenUp: given.Err != nil}
+		each.vet(ctx, s.cluster.Identity)
+		s.all = append(s.all, each)
+	}
+}
+
+// vet ends the trust in a source that another cluster has used too, as after the reuse of a prefix.
+// Among old versions, an identity or a root then says nothing about an object, so they are hidden.
+func (s *source) vet(ctx context.Context, own manifest.StoreIdentity) {
+	foreign := func(store objstore.Store) bool {
+		documents, ok := store.(objstore.Conditional)
+		if !ok { // a node has checked what it reads
+			return false
+		}
+		id, err := manifest.ReadIdentity(ctx, documents)
+		if errors.Is(err, objstore.ErrUnavailable) {
+			s.fail(err, true)
+		}
+		return err == nil && own.Store != "" && id.Store != own.Store
+	}
+	if s.givenUp || !s.Own && !s.Versions || !slices.ContainsFunc(s.Stores, foreign) {
+		return
+	}
+	s.Own, s.Stores = false, slices.Clone(s.Stores)
+	for i, store := range s.Stores {
+		if s.Versions {
+			s.Stores[i] = onlyObjects{store}
+		}
+	}
+}
+
+func (s *sources) finder() *finder {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current != nil && !s.current.outdated() {
+		return s.current
+	}
+	f := new(finder)
+	for _, each := range s.all {
+		if each.isGivenUp() {
+			continue
+		}
+		f.sources = append(f.sources, each)
+		for _, store := range each.Stores {
+			f.places = append(f.places, search.Place{Name: each.Name, Store: watched{store, each}, Own: each.Own})
+		}
+	}
+	f.Search, s.current = search.New(f.places...), f
+	return f
+}
+
+func (f *finder) outdated() bool { return slices.ContainsFunc(f.sources, (*source).isGivenUp) }
+
+// describe reports each source, after all work has ended.
+func (s *sources) describe(report func(Event)) {
+	for _, each := range s.all {
+		e := Event{Kind: Searched, Source: each.Name, Err: each.failure}
+		if each.givenUp {
+			e.Kind = NotSearched
+		}
+		report(e)
+	}
+	if s.opened {
+		for _, node := range s.cluster.Unreachable {
+			report(Event{Kind: NotSearched, Source: "node " + node, Err: errUnreachable})
+		}
+	}
+}
+
+func (s *source) isGivenUp() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.givenUp
+}
+
+// fail records a failure, and reports whether the source is given up.
+func (s *source) fail(err error, giveUp bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.failures++
+	giveUp = giveUp || s.failures >= maxFailures
+	if s.failure == nil || giveUp && !s.givenUp {
+		s.failure = err
+	}
+	s.givenUp = s.givenUp || giveUp
+	return s.givenUp
+}
+
+// watched is a store of a source. It records a cold object that cannot be read, and lets the search
+// go on without it. Any other failure gives the source up, since a proof may depend on the answer.
+type watched struct {
+	objstore.Store
+	source *source
+}
+
+func (w watched) outcome(ctx context.Context, key string, err error) error {
+	switch _, isObject := coldobject.ParseAnyKey(key); {
+	case ctx.Err() != nil, errors.Is(err, objstore.ErrNotFound):
+	case err == nil, err == io.EOF:
+		w.source.mu.Lock()
+		w.source.failures = 0
+		w.source.mu.Unlock()
+	case !w.source.fail(err, !isObject):
+		return objstore.ErrNotFound
+	}
+	return err
+}
+
+func (w watched) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	n, err := w.Store.Get(ctx, key, dst, offset)
+	w.source.progress.Read.Add(int64(n))
+	return n, w.outcome(ctx, key, err)
+}
+
+func (w watched) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	o, err := w.Store.Stat(ctx, key)
+	return o, w.outcome(ctx, key, err)
+}
+
+func (w watched) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for o, err := range w.Store.List(ctx, prefix) {
+			if err != nil && ctx.Err() == nil {
+				w.source.fail(err, true)
+			}
+			if !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+// onlyObjects is a store without its documents.
+type onlyObjects struct{ objstore.Store }
+
+func (s onlyObjects) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if _, ok := coldobject.ParseAnyKey(key); !ok {
+		return 0, objstore.ErrNotFound
+	}
+	return s.Store.Get(ctx, key, dst, offset)
+}
+
+func (s onlyObjects) Stat(ctx context.Context, key string) (objstore.Object, error) {
+	if _, ok := coldobject.ParseAnyKey(key); !ok {
+		return objstore.Object{}, objstore.ErrNotFound
+	}
+	return s.Store.Stat(ctx, key)
+}
+
+func (s onlyObjects) List(ctx context.Context, prefix string) iter.Seq2[objstore.Object, error] {
+	return func(yield func(objstore.Object, error) bool) {
+		for o, err := range s.Store.List(ctx, prefix) {
+			if _, ok := coldobject.ParseAnyKey(o.Key); (ok || err != nil) && !yield(o, err) {
+				return
+			}
+		}
+	}
+}
