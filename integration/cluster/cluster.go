@@ -38,6 +38,7 @@ type Config struct {
 	Own            func(node int) []string // returns further flags for one node; may be nil
 	Host           func(node int) string   // returns the loopback address of one node's public port; may be nil
 	S3             *s3server.Server        // hosts a new object store; if nil, cold objects stay on the nodes' disks
+	Versioned      bool                    // that store keeps versions, which S3 must support
 	Seed           uint64                  // for network delays and losses
 	DiskBytes      int64                   // size of each node's own disk; 0 leaves them on the shared one
 }
@@ -68,6 +69,9 @@ func Launch(t testing.TB, config Config) *Cluster {
 	if config.S3 != nil {
 		proxy := s3proxy.Start(t, config.S3)
 		c.Store = &Store{Bucket: config.S3.NewStore(t, proxy.URL), Proxy: proxy}
+		if config.Versioned {
+			config.S3.KeepVersions(t, c.Store.Bucket)
+		}
 	}
 	if config.Alone {
 		c.nodes = []*Node{c.start(t, 1, nil)}

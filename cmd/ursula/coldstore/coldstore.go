@@ -42,13 +42,18 @@ func Open(ctx context.Context, d Description) (Store, error) {
 	return openS3(ctx, s3Bucket, path, d.S3)
 }
 
-// OpenAsOf opens a read-only view of a store in a versioned S3 bucket, as it was at a past time.
-func OpenAsOf(ctx context.Context, d Description, at time.Time, retry s3.Retry) (*s3.View, error) {
+// OpenS3 is Open for a store in S3, which may have versions.
+func OpenS3(ctx context.Context, d Description) (*s3.Store, error) {
 	s3Bucket, prefix, err := d.Parse()
 	if err != nil {
 		return nil, err
 	}
-	store, err := openS3(ctx, s3Bucket, prefix, d.S3)
+	return openS3(ctx, s3Bucket, prefix, d.S3)
+}
+
+// OpenAsOf opens a read-only view of a store in a versioned S3 bucket, as it was at a past time.
+func OpenAsOf(ctx context.Context, d Description, at time.Time, retry s3.Retry) (*s3.View, error) {
+	store, err := OpenS3(ctx, d)
 	if err != nil {
 		return nil, err
 	}

@@ -155,7 +155,7 @@ func redacted(address string) string {
 // absent, the command would act on a default that the operator did not mean, so it is refused. Otherwise the target is clear, and scripts that
 // pass --admin to every command keep working.
 func checkAdminFlag(cmd *cobra.Command, _ []string) error {
-	if !cmd.Flags().Changed("admin") {
+	if !cmd.Flags().Changed("admin") || isRepair(cmd) {
 		return nil
 	}
 	for _, name := range []string{"server", "from", "data"} {
@@ -169,6 +169,9 @@ func checkAdminFlag(cmd *cobra.Command, _ []string) error {
 	}
 	return nil
 }
+
+// isRepair reports whether a command is `cold repair`, which asks the nodes even with --from.
+func isRepair(cmd *cobra.Command) bool { return cmd.Name() == "repair" }
 
 // checkFlags runs before every command. It refuses flags that would make the command act on the
 // wrong target, and warns about those that it does not use.
@@ -210,7 +213,7 @@ func warnOfStoreFlags(cmd *cobra.Command) {
 			return
 		}
 	}
-	if cmd.Name() == "recover" && !cmd.Flags().Changed("from") { // the directories may name one
+	if isRepair(cmd) || cmd.Name() == "recover" && !cmd.Flags().Changed("from") { // the nodes or directories may name one
 		return
 	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
@@ -227,7 +230,7 @@ func (c *connection) warnOfSecretFile(cmd *cobra.Command) {
 	case !flags.Changed("secret-file"):
 	case flags.Lookup("server") != nil:
 		usage.NoEffect(cmd, "on buckets: put a token into URSULA_TOKEN", "secret-file")
-	case flags.Changed("from") || flags.Changed("data"):
+	case flags.Changed("from") && !isRepair(cmd) || flags.Changed("data"):
 		usage.NoEffect(cmd, "on a command that asks no node", "secret-file")
 	case os.Getenv(secretVar) != "":
 		usage.NoEffect(cmd, "while "+secretVar+" is set", "secret-file")

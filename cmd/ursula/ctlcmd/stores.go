@@ -18,6 +18,7 @@ import (
 	"ursula/control/admin"
 	"ursula/core/base/backoff"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair"
 )
 
 func newBackup(c *connection) *cobra.Command {
@@ -235,7 +236,13 @@ reads the store itself, needs no node, and also checks that every object that a 
 // newCold adds the commands that need a node to those that read a store directly.
 func newCold(c *connection) *cobra.Command {
 	group := storecmd.NewCold()
-	group.AddCommand(newListFormer(c), newPurgeFormer(c))
+	group.AddCommand(newListFormer(c), newPurgeFormer(c), storecmd.NewRepair(func() (repair.Cluster, error) {
+		client, err := c.open()
+		if err != nil {
+			return nil, err
+		}
+		return client.Repair(), nil
+	}))
 	return group
 }
 

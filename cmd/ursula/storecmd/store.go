@@ -22,7 +22,7 @@ import (
 func NewCold() *cobra.Command {
 	return usage.Group(&cobra.Command{
 		Use:     "cold",
-		Short:   "Verify the object store, and manage former stores",
+		Short:   "Verify and repair the object store, and manage former stores",
 		Example: `  ursula ctl cold verify --from s3://my-bucket/ursula`,
 	}, newVerify())
 }
@@ -78,6 +78,7 @@ A node without --cold has its objects in its data directory: give that as dir:PA
 		if err := printFindings(cmd.OutOrStdout(), found); err != nil {
 			return err
 		}
+		adviseRepair(cmd.ErrOrStderr(), found.Damage)
 		if len(found.Groups)+len(found.Damage)+len(found.Unsaved) == 0 {
 			cmd.PrintErrln("only named backups were checked, because the store has no checkpoints; a member may still need its other objects")
 		}

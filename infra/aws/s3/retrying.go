@@ -23,6 +23,13 @@ type Retrying struct {
 	answered atomic.Bool
 }
 
+// Beside returns a Retrying for a view of the same bucket, which need not answer first if r has.
+func (r *Retrying) Beside(view *View) *Retrying {
+	other := &Retrying{Opened: view}
+	other.answered.Store(r.answered.Load())
+	return other
+}
+
 // retryState tracks the failures in a row of one call.
 type retryState struct {
 	store  *Retrying

@@ -1,0 +1,187 @@
+package storecmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ursula/cmd/ursula/config"
+	"ursula/cmd/ursula/usage"
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/repair"
+	"ursula/core/stream"
+)
+
+// NewRepair returns `cold repair`. connect returns the cluster that the command line names.
+func NewRepair(connect func() (repair.Cluster, error)) *cobra.Command {
+	var from []string
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "repair [--from STORE] [--dry-run] [OBJECT...]",
+		Short: "Bring back the missing and damaged objects of a running cluster",
+		Long: `Bring back the missing and damaged objects of a running cluster.
+
+It searches the cluster's store with its backups and old versions, the members' disks, former stores, and each --from. An
+object goes back under its key if it has a whole copy. Otherwise its streams' bytes are taken from other objects. A copy
+is used only with proof that it has the same bytes. S3 is read with this machine's credentials, and only nodes write.
+
+It finds all missing objects, but only the damage that the nodes know of. To find the rest, run "ursula ctl cold verify"
+first, which reads everything, and prints this command with the keys of the damaged OBJECTs.
+
+The command can be interrupted and repeated. It lists what it could not repair, and then exits with 1.`,
+		Example: `  ursula ctl cold repair --dry-run
+  ursula ctl cold repair --from s3://other-bucket/ursula`,
+		Args: usage.Args(checkObjectKeys),
+	}
+	cmd.RunE = func(cmd *cobra.Command, keys []string) (err error) {
+		list := new(sourceList)
+		defer list.close()
+		for _, url := range from {
+			d, err := storeOf(cmd, "from", url)
+			if err != nil {
+				return err
+			}
+			list.from = append(list.from, d)
+		}
+		list.region = cmd.Flags().Lookup("s3-region").Value.String()
+		if list.cluster, err = connect(); err != nil {
+			return err
+		}
+		p := repairPrinter{out: cmd.OutOrStdout(), notes: cmd.ErrOrStderr(), dryRun: dryRun}
+		var progress repair.Progress
+		stop := everyNowAndThen(func() {
+			cmd.PrintErrf("progress: %d of %d groups; %d of %d lacking objects have a whole copy; %d MiB rebuilt, %d MiB read\n",
+				progress.GroupsDone.Load(), progress.Groups.Load(), progress.Objects.Load(), progress.Lacking.Load(), progress.Bytes.Load()>>20, progress.Read.Load()>>20)
+		})
+		summary, err := repair.Run(cmd.Context(), list.cluster, repair.Options{Open: list.open, Suspects: keys, DryRun: dryRun, Report: p.event, Progress: &progress})
+		stop()
+		return p.end(summary, err)
+	}
+	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH; may be repeated")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read the copies and predict the result, but change nothing")
+	config.AddStoreFlags(cmd.Flags())
+	return cmd
+}
+
+func checkObjectKeys(_ *cobra.Command, keys []string) error {
+	for _, key := range keys {
+		if _, ok := coldobject.ParseAnyKey(key); !ok {
+			return fmt.Errorf("%q is not the key of a cold object, such as g00000/0000000100000001.cold", key)
+		}
+	}
+	if len(keys) > repair.MaxSuspects {
+		return fmt.Errorf("name at most %d objects at a time", repair.MaxSuspects)
+	}
+	return nil
+}
+
+// adviseRepair prints the command that repairs what a verification has found.
+func adviseRepair(w io.Writer, damage []error) {
+	if len(damage) == 0 {
+		return
+	}
+	var keys []string
+	for _, err := range damage {
+		if corrupt, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
+			key := corrupt.Object // which lacks the prefix of a private object
+			if private := coldobject.PrivatePrefix + key; strings.Contains(err.Error(), private) {
+				key = private
+			}
+			keys = append(keys, key)
+		}
+	}
+	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
+	fmt.Fprintln(w, "if a running cluster uses this store, repair it with:")
+	for first := true; first || len(keys) > 0; first = false {
+		n := min(len(keys), repair.MaxSuspects)
+		fmt.Fprintln(w, strings.Join(append([]string{"  ursula ctl cold repair"}, keys[:n]...), " "))
+		keys = keys[n:]
+	}
+}
+
+// repairPrinter prints the events of a repair.
+type repairPrinter struct {
+	out, notes io.Writer
+	dryRun     bool
+}
+
+func (p repairPrinter) event(e repair.Event) {
+	repaired := "repaired:"
+	if p.dryRun {
+		repaired = "would repair:"
+	}
+	switch e.Kind {
+	case repair.PutBack:
+		fmt.Fprintf(p.out, "%s %s, from %s\n", repaired, e.Key, e.Source)
+	case repair.Salvaged:
+		fmt.Fprintf(p.out, "%s %d readable bytes have moved out of %s\n", repaired, e.Bytes, e.Key)
+	case repair.Rebuilt:
+		fmt.Fprintf(p.out, "%s %s, from %s\n", repaired, describeSpan(e), e.Source)
+	case repair.Renewed:
+		fmt.Fprintf(p.out, "%s %s, from the nodes' state\n", repaired, e.Key)
+	case repair.LostBytes:
+		fmt.Fprintf(p.out, "lost: %s\n", describeSpan(e))
+	case repair.LostObject:
+		if len(e.Backups) == 0 {
+			fmt.Fprintf(p.out, "lost: %s, which a restore needs\n", e.Key)
+		}
+		for _, backup := range e.Backups {
+			fmt.Fprintf(p.out, "lost: backup %s: %s\n", backup, e.Key)
+		}
+	case repair.Searched:
+		if e.Err == nil {
+			fmt.Fprintf(p.out, "searched: %s\n", e.Source)
+		} else {
+			fmt.Fprintf(p.out, "searched in part: %s: %v\n", e.Source, e.Err)
+		}
+	case repair.NotSearched:
+		fmt.Fprintf(p.out, "not searched: %s: %v\n", e.Source, e.Err)
+	case repair.Rejected:
+		fmt.Fprintf(p.notes, "not used: %s in %s: %v\n", e.Key, e.Source, e.Err)
+	case repair.Waiting:
+		fmt.Fprintf(p.notes, "trying again: %v\n", e.Err)
+	}
+}
+
+func describeSpan(e repair.Event) string {
+	name := e.Span.Name
+	if owner, ok := strings.CutSuffix(name, string(stream.Name("").Snapshot())); ok {
+		return fmt.Sprintf("stream %q: %d bytes of its snapshot", owner, e.Bytes)
+	}
+	if owner, ok := strings.CutSuffix(name, string(stream.Name("").Fold())); ok {
+		return fmt.Sprintf("stream %q: %d bytes of its fold", owner, e.Bytes)
+	}
+	return fmt.Sprintf("stream %q: %d bytes from offset %s to %s", name, e.Bytes, e.Span.From, e.Span.To)
+}
+
+// end prints the summary, and returns the command's error.
+func (p repairPrinter) end(s repair.Summary, err error) error {
+	done, verdict := "put back %d objects, and rebuilt %d bytes of streams", "; nothing is lacking"
+	if p.dryRun {
+		done, verdict = "would put back %d objects, and rebuild %d bytes of streams", "; nothing would be lacking"
+	}
+	if s.Unpredicted > 0 {
+		fmt.Fprintln(p.notes, "note: a dry run cannot see which objects a backup needs while its parts are lost")
+	}
+	switch {
+	case err == nil:
+		_, err = fmt.Fprintf(p.out, done+verdict+"\n", s.Objects, s.Bytes)
+		fmt.Fprintln(p.notes, "note: damage inside objects that nobody has read is unknown: ursula ctl cold verify finds it")
+		return err
+	case s != repair.Summary{}:
+		fmt.Fprintf(p.out, done+"\n", s.Objects, s.Bytes)
+	}
+	if !errors.Is(err, repair.ErrLacking) {
+		return fmt.Errorf("repair: %w", err)
+	}
+	advice := "Name further copies with --from"
+	if s.Unread > 0 {
+		advice = fmt.Sprintf("%d places could not be searched completely, and may have copies", s.Unread)
+	}
+	return fmt.Errorf("%w: no proven copy was found of %d bytes of streams, and of %d objects that backups or checkpoints need. %s (docs/operate/lost-objects.md)",
+		err, s.LostBytes, s.LostObjects, advice)
+}
