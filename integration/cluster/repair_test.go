@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io/fs"
 	"net/http"
 	"os"
@@ -166,11 +167,12 @@ func TestRepairTakesWhatVerifyFindsFromABackup(t *testing.T) {
 func TestRepairTakesACopiedBackupAndNamesWhatItLacks(t *testing.T) {
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t), Config{Alone: true})
+	young := newScribe(t, p.Cluster, "young", 20) // no digest proves its first line, once the second is lost
+	young.write(t, 1)
 	p.backUpAndCompact()
 	copied := "dir:" + t.TempDir()
 	p.ctl("backup", "copy", "b", "--to", copied)
 	p.ctl("backup", "delete", "b")
-	young := newScribe(t, p.Cluster, "young", 20)
 	young.write(t, 1)
 	p.ctl("scrub")
 	p.forget()
@@ -192,7 +194,7 @@ func TestRepairTakesACopiedBackupAndNamesWhatItLacks(t *testing.T) {
 	lost := regexp.MustCompile(`(?m)^lost: stream "(.*)": 20 bytes from offset \S+ to (\w+)`)
 	found := lost.FindStringSubmatch(out)
 	if err == nil || dryErr == nil || found == nil || found[1] != "v1/young" || strings.Count(out, "lost: stream") != 1 || lost.FindString(dry) != found[0] {
-		t.Fatalf("want both runs to fail with only the first line of young: %v, %v", dryErr, err)
+		t.Fatalf("want both runs to fail with only the second line of young: %v, %v", dryErr, err)
 	}
 	p.requireWhole()
 	harness.Await(t, func(ctx context.Context) error {
@@ -205,4 +207,26 @@ func TestRepairTakesACopiedBackupAndNamesWhatItLacks(t *testing.T) {
 	expectAt(t, p.Node(1), http.MethodDelete, "/v1/stream/young", "", http.StatusNoContent)
 	p.requireSaid(p.ctl("cold", "repair"), "nothing is lacking")
 	p.ctl("cold", "verify")
+}
+
+func TestRepairSearchesADirectoryThroughItsNode(t *testing.T) {
+	harness.Parallel(t)
+	dir := t.TempDir()
+	p := &patient{t: t, Cluster: Start(t, Config{Alone: true, Args: []string{"--groups", "1", "--cold", "dir:" + dir}})}
+	p.Store = &Store{Bucket: s3server.Store{Dir: dir}}
+	p.writers = scribes(t, p.Cluster, 2, 20)
+	measure(t, p.writers, 1)
+	for _, key := range p.backUpAndCompact() {
+		if err := os.Remove(filepath.Join(dir, key)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Fatal(err)
+		}
+	}
+	p.forget()
+	p.requireSaid(p.ctl("cold", "repair"), `^repaired: stream "v1/scribed/0": .* from dir:`, "nothing is lacking")
+	p.requireWhole()
+
+	out, err := harness.TryCommand(t.Context(), []string{"URSULA_ADMIN_SECRET=wrong"}, "ctl", "cold", "repair", "--admin", p.Node(1).AdminURL())
+	if err == nil || !strings.Contains(out, "secret") || strings.Contains(out, "trying again") {
+		t.Errorf("with a wrong secret: %s", out)
+	}
 }
