@@ -93,14 +93,14 @@ func compareIDs(a, b coldobject.ID) int {
 
 // readRoot returns nil for a document that is damaged or gone.
 func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root, err error) {
-	if group, ok := manifest.ParseRootKey(key); ok {
-		root, err = manifest.ReadRoot(ctx, conditional(s.Store), group)
+	if g, ok := manifest.ParseRootKey(key); ok {
+		root, err = manifest.ReadRoot(ctx, conditional(s.Store), g)
 	} else {
-		backup, group, _ := manifest.ParseBackupKey(key)
+		backup, g, _ := manifest.ParseBackupKey(key)
 		var part *manifest.BackupPart
-		if part, err = manifest.ReadBackup(ctx, conditional(s.Store), backup, group); err == nil {
+		if part, err = manifest.ReadBackup(ctx, conditional(s.Store), backup, g); err == nil {
 			root = &part.Root
-			err = s.addLineage(ctx, root)
+			err = s.recallLineage(ctx, root)
 		}
 	}
 	if isAbsence(err) {
@@ -109,10 +109,9 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 	return root, err
 }
 
-// addLineage gives the root of a backup's part its lineage, which only its metadata entries have.
-// Without them, the part proves less.
-func (s *survey) addLineage(ctx context.Context, root *manifest.Root) error {
-	if len(root.Lineage) > 0 || root.Earlier != nil {
+// recallLineage gives a backup's root the lineage from its metadata entries if it has none, as up to release 0.7.
+func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
+	if len(root.Lineage) > 0 || root.Applied == 0 {
 		return nil
 	}
 	metadata, err := cold.ReadMetadata(ctx, s.Store, root)
@@ -122,14 +121,28 @@ func (s *survey) addLineage(ctx context.Context, root *manifest.Root) error {
 		return err
 	}
 	state, err := stream.NewRebuild(nil, root.State, metadata)
-	if err != nil {
+	if errors.Is(err, stream.ErrCodec) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	root.Lineage = LineageIn(root, state.Machine(nil))
+	return nil
+}
+
+// LineageIn returns the lineage of a checkpoint, or nil if it is unknown. state must have its metadata entries.
+func LineageIn(root *manifest.Root, state *stream.Machine) (l manifest.Lineage) {
+	root = root.AsCheckpointed()
+	if root.Applied == 0 { // a claim that has kept the tables of an earlier epoch
+		return nil
+	} else if len(root.Lineage) > 0 {
+		return root.Lineage
+	}
+	value, _ := state.Metadata(group.LineageKey)
+	if json.Unmarshal(value, &l) != nil || l.Head().Term != root.Term { // a leader of release 0.2 records no span
 		return nil
 	}
-	var lineage manifest.Lineage
-	if value, _ := state.Machine(nil).Metadata(group.LineageKey); json.Unmarshal(value, &lineage) == nil {
-		root.Lineage = lineage.At(max(root.Applied, lineage.Head().First))
-	}
-	return nil
+	return l.At(max(root.Applied, l.Head().First))
 }
 
 func (s *survey) addRoot(_ int, root *manifest.Root) error {
@@ -162,11 +175,12 @@ func (s *survey) size(ctx context.Context, id coldobject.ID) (int64, error) {
 	return 0, nil
 }
 
-// otherLeader reports whether the place knows another leader than the origin for the term of an object.
+// otherLeader reports whether an object may be by another leader than the origin's for its term. Two leaders that count from
+// random numbers use different keys, so a place may know both.
 func (s *survey) otherLeader(o *Origin, id coldobject.ID) bool {
 	of := leadershipOf(id)
 	ours, theirs := o.leader(of), s.leaders[of]
-	return len(theirs) > 1 || ours != "" && len(theirs) == 1 && theirs[0] != ours
+	return ours != "" && len(theirs) > 0 && !slices.Contains(theirs, ours) || len(theirs) > 1 && !hasRandomNumber(id)
 }
 
 // sameLeader reports whether the place knows the origin's leader for the term of an object, and no other.

@@ -1,0 +1,280 @@
+package search_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"ursula/core/cold/coldobject"
+	"ursula/core/cold/search"
+	"ursula/core/objstore"
+	"ursula/core/objstore/objstoretest"
+	"ursula/core/stream"
+)
+
+// Records of 100 bytes, which a digest does not hold in clear text.
+var a, b, c, x = record("a"), record("b"), record("c"), record("x")
+
+func record(letter string) string { return strings.Repeat(letter, 100) }
+
+func ours(t *testing.T) *history { return begin(t, "ours", "leader", random) }
+
+func TestABackupProvesWhatItHasOfATrimmedStream(t *testing.T) {
+	for _, release07 := range []bool{false, true} {
+		h, rolledBack := ours(t).add(name, a, b), ours(t).add(name, a)
+		h.release07 = release07
+		backup := h.backUp().copy(nil)
+		h.lead(3, "next").add(name, c).trim(50).compact().expect(name, "50-200 lineage", backup)
+		rolledBack.lead(3, "next").add(name, x).trim(50).compact().expect(name, "", backup)
+	}
+}
+
+func TestALaterBackupProvesAnEarlierState(t *testing.T) {
+	later := ours(t).add(name, a).flush().lead(3, "next").add(name, b).compact().backUp()
+	ours(t).add(name, a).flush().expect(name, "0-100 lineage", later.copy(nil))
+}
+
+func TestSnapshotsAndFoldsAreFoundByLineageOnly(t *testing.T) {
+	h := ours(t).add(name, "1,\n", "2,\n")
+	id := h.info(name).ID
+	h.apply(stream.Command{Op: stream.OpFold, Name: name, ID: id, Fold: &stream.Fold{At: 6, Records: 2, Size: 3}, Data: []byte("2,\n")})
+	h.apply(stream.Command{Op: stream.OpPublish, Name: name, ID: id, Snapshot: &stream.Published{At: 6, Records: 2, Digest: "d", Size: 3}, Data: []byte("all")})
+	h.data[name.Fold()], h.data[name.Snapshot()] = "2,\n", "all"
+	backup, bare := h.backUp().copy(nil), h.copy(onlyObjects)
+	for _, n := range []stream.Name{name.Fold(), name.Snapshot()} {
+		h.write(n, 0, 3)
+		h.expect(n, "0-3 lineage", backup)
+		h.expect(n, "", bare)
+	}
+}
+
+func TestTheDigestJoinsObjectsOfSeveralPlaces(t *testing.T) {
+	for _, records := range [][]string{{a, b, c}, {`"` + a[5:] + "\",\n", `"` + b[6:] + "\" ,\n", `"` + c[5:] + "\",\n"}} {
+		for _, cut := range []uint64{150, 196, 197, 198, 199, 200} { // also within a separator
+			h := ours(t).add(name, records[0], records[1]+records[2])
+			h.write(name, 0, cut)
+			first := h.copy(onlyObjects)
+			key := h.write(name, cut, 250)
+			second := h.copy(func(k string) bool { return k == key })
+			h.write(name, 0, 250) // the rest stays in memory
+			h.expect(name, fmt.Sprintf("0-%d digest, %d-250 digest", cut, cut), second, first)
+			h.expect(name, "", first)
+		}
+	}
+}
+
+func TestTheDigestTakesTrimmedBytesFromOldObjects(t *testing.T) {
+	h := ours(t).add(name, a).flush()
+	key := h.add(name, b, c).write(name, 100, 300)
+	all, untrimmed := h.copy(onlyObjects), h.copy(func(k string) bool { return k == key })
+	h.trim(150).compact()
+	h.expect(name, "150-300 digest", all)
+	h.expect(name, "", untrimmed)
+}
+
+func TestATrimThatRestartsTheDigest(t *testing.T) {
+	h := ours(t).add(name, a, b)
+	old := h.flush().copy(onlyObjects)
+	h.trim(195).compact().expect(name, "195-200 digest", old)
+}
+
+func TestTheDigestChoosesAmongHistories(t *testing.T) {
+	h, other := ours(t), begin(t, "other", "theirs", random)
+	var want []string
+	for i := range 8 { // more combinations than are tried
+		h.add(name, a).flush()
+		other.add(name, x).flush()
+		want = append(want, fmt.Sprintf("%d-%d digest", i*100, i*100+100))
+	}
+	old := h.copy(onlyObjects)
+	h.compact().expect(name, strings.Join(want, ", "), other.copy(nil), old)
+}
+
+func TestABackupFromBeforeARestore(t *testing.T) {
+	for recorded, want := range map[bool]string{true: "50-200 lineage", false: ""} {
+		continued := ours(t).add(name, a, b).backUp().add(name, x).backUp().copy(nil)
+		h := ours(t).add(name, a, b).backUp().restore(1000, recorded).add(name, c).trim(50)
+		h.compact().expect(name, want, continued)
+	}
+	// The backup's digest leads to the stream's through the bytes in memory, or the other way round.
+	h := ours(t).add(name, a, b)
+	earlier := h.backUp().copy(nil)
+	h.restore(1000, false).trim(50).compact().add(name, c).expect(name, "50-200 digest", earlier)
+	later := ours(t).add(name, a, b).trim(50).add(name, x).compact().backUp().copy(nil)
+	h = ours(t).add(name, a, b).restore(1000, false).trim(50).compact()
+	h.expect(name, "50-200 digest", later)
+}
+
+// Each pair has the same name, incarnation, time of creation and positions, and in the first round the same keys too.
+func TestNothingIsTakenFromAnotherHistory(t *testing.T) {
+	for _, first := range []uint64{counted, random} {
+		common := func(t *testing.T) *history { return begin(t, "ours", "leader", first).add(name, a).backUp() }
+		pairs := map[string]func(t *testing.T) (h, other *history){
+			"an unrelated cluster": func(t *testing.T) (_, _ *history) {
+				return common(t), begin(t, "other", "theirs", first).add(name, a).backUp()
+			},
+			"a rollback of disk and store": func(t *testing.T) (_, _ *history) {
+				return common(t).lead(3, "after"), common(t).lead(3, "before")
+			},
+			"a rollback within a term":  func(t *testing.T) (_, _ *history) { return common(t).lead(3, "after"), common(t) },
+			"the original of a restore": func(t *testing.T) (_, _ *history) { return common(t).restore(1000, true), common(t) },
+			"a restore of this cluster": func(t *testing.T) (_, _ *history) { return common(t), common(t).restore(1000, true) },
+			"two restores of one state": func(t *testing.T) (_, _ *history) {
+				return common(t).restore(1000, true), common(t).restore(2000, true)
+			},
+		}
+		for kind, pair := range pairs {
+			for _, then := range []string{"nothing", "a trim", "a compaction", "a restore"} {
+				t.Run(fmt.Sprintf("%s, then %s, from %x", kind, then, first), func(t *testing.T) {
+					h, other := pair(t)
+					h.add(name, b).flush()
+					other.add(name, x).backUp()
+					switch then {
+					case "a trim":
+						h.trim(100)
+					case "a compaction":
+						h.trim(100).compact()
+					case "a restore":
+						h.restore(3000, true).trim(100)
+					}
+					for _, place := range []search.Place{other.copy(nil), other.copy(onlyObjects)} {
+						must(t, search.New(place).Find(t.Context(), h.wants(name), h.read, func(_ int, found []search.Found) error {
+							for _, f := range found {
+								if string(f.Data) != h.data[name][f.From:f.To] {
+									t.Errorf("[%d, %d) by %s has other bytes", f.From, f.To, f.Proof)
+								}
+							}
+							return nil
+						}))
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestARecreatedNameIsAnotherStream(t *testing.T) {
+	h := ours(t).add(name, a[:50], a[50:])
+	old := h.backUp().copy(nil)
+	h.apply(stream.Command{Op: stream.OpDelete, Name: name})
+	h.add(name, a).flush().expect(name, "", old)
+}
+
+func TestTheDigestRefutesAKey(t *testing.T) {
+	other := ours(t).add(name, x).flush().copy(onlyObjects)
+	other.Own = true
+	ours(t).add(name, a).flush().expect(name, "", other)
+}
+
+func TestATermProvesOnlyObjectsOfTheSameLeader(t *testing.T) {
+	for first, want := range map[uint64]string{random: "150-200 term", counted: ""} {
+		h := begin(t, "ours", "leader", first).add("v1/other", a).backUp().add(name, a).flush()
+		trimmed := coldobject.ID{Object: h.next - 1}.Key()
+		garbage := h.add(name, b).flush().copy(func(key string) bool { return key != trimmed })
+		h.trim(150).compact().expect(name, want, garbage)
+		h.lead(3, "next").compact().expect(name, "", garbage) // a rollback may have cut term 2 short
+	}
+}
+
+func TestIntactBlocksOfDamagedCopiesAreJoined(t *testing.T) {
+	const block = coldobject.BlockSize
+	h := ours(t).add(name, a, strings.Repeat("0123456789", 20_000))
+	key := h.trim(100).write(name, 100, 200_100)
+	damaged := func(offset int) search.Place {
+		data, _, err := h.store.Read(t.Context(), key, 1<<20)
+		must(t, err)
+		data[offset] ^= 0xff
+		place := h.copy(nil)
+		must(t, place.Store.Put(t.Context(), key, data))
+		return place
+	}
+	second, third := damaged(block+100), damaged(2*block+100)
+	third.Name = "another copy"
+	h.expect(name, "100-65636 key, 131172-200100 key", second)
+	h.expect(name, "100-65636 key, 65636-131172 key, 131172-200100 key", second, third)
+}
+
+func TestSameObject(t *testing.T) {
+	for _, first := range []uint64{counted, random} {
+		h := begin(t, "ours", "leader", first).add(name, a).flush()
+		identified, own := h.copy(nil), h.copy(onlyObjects)
+		own.Own = true
+		rolledBack := begin(t, "ours", "before", first).add(name, x).backUp().copy(nil)
+		rolledBack.Own = true
+		s := search.New(h.backUp().copy(nil), own, identified, h.copy(onlyObjects), rolledBack, begin(t, "other", "theirs", first).copy(nil))
+		w := h.wants(name)[0]
+		for place, want := range []bool{true, true, first == random, false, false, false} {
+			if got, err := s.SameObject(t.Context(), place, w.Origin, w.Object.PrivateKey()); got != want || err != nil {
+				t.Errorf("%s in place %d: %v, %v", w.Object.Key(), place, got, err)
+			}
+		}
+	}
+}
+
+func TestEachIndexIsReadOnceAndInParallel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const streams = 100
+		h := ours(t)
+		for i := range streams {
+			h.add(stream.Name(fmt.Sprint("v1/s", i)), a)
+		}
+		far := &objstoretest.Distant{Conditional: h.flush().copy(onlyObjects).Store.(objstore.Conditional)}
+		var wants []search.Want
+		for i := range streams {
+			n := stream.Name(fmt.Sprint("v1/s", i))
+			h.write(n, 0, 100)
+			wants = append(wants, h.wants(n)...)
+		}
+		next := 0
+		must(t, search.New(search.Place{Store: far}).Find(t.Context(), wants, nil, func(i int, found []search.Found) error {
+			if i != next || len(found) != 1 {
+				t.Errorf("call %d is for want %d, with %d parts", next, i, len(found))
+			}
+			next++
+			return nil
+		}))
+		if requests := far.Take(onlyObjects); next != streams || len(requests) != 2*streams || requests.Waves() > 2 {
+			t.Errorf("%d wants took %d requests in %d waves", next, len(requests), requests.Waves())
+		}
+	})
+}
+
+type failing struct{ objstore.Store }
+
+func (f failing) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if onlyObjects(key) {
+		return 0, objstore.ErrUnavailable
+	}
+	return f.Store.Get(ctx, key, dst, offset)
+}
+
+func TestErrorsAreNoAbsence(t *testing.T) {
+	h := ours(t).add(name, a).backUp()
+	ignore, w := func(int, []search.Found) error { return nil }, h.wants(name)[0]
+	s := search.New(search.Place{Store: failing{h.store}})
+	if err := s.Find(t.Context(), []search.Want{w}, nil, ignore); !errors.Is(err, objstore.ErrUnavailable) {
+		t.Errorf("a failing store: %v", err)
+	}
+	long, garbled := w, w
+	long.To, garbled.Digest = 101, []byte{1}
+	for i, wants := range [][]search.Want{{w, w}, {long}, {garbled}} {
+		if err := s.Find(t.Context(), wants, nil, ignore); !errors.Is(err, search.ErrWant) {
+			t.Errorf("wants %d: %v", i, err)
+		}
+	}
+}
+
+func TestAWantSurvivesJSON(t *testing.T) {
+	want := ours(t).add(name, a).restore(1000, true).flush().wants(name)[0]
+	encoded, err := json.Marshal(want)
+	must(t, err)
+	var got search.Want
+	if must(t, json.Unmarshal(encoded, &got)); !reflect.DeepEqual(got, want) {
+		t.Errorf("%+v became %+v", want, got)
+	}
+}
