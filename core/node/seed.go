@@ -19,8 +19,9 @@ import (
 
 // Seed creates the data directory of a standalone node from the states of its groups, by number. Options.Groups is the
 // number that the store began with. The first leader of each group has a later term than the given one. No node can open
-// the directory before datadir.FinishSeed.
-func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64) (err error) {
+// the directory before datadir.FinishSeed. claimed is called once the directory may get other files, and may still change
+// the groups.
+func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64, claimed func() error) (err error) {
 	o.Engine, o.CheckpointEvery = RaftWAL, 0
 	o.Drill = true // whether streams expire or are trimmed is up to the node that opens the directory
 	ctx, cancel := o.untilFatal(ctx)
@@ -33,6 +34,9 @@ func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64)
 	o.Directory, err = claimStandalone(&o, true)
 	if err != nil {
 		return err
+	}
+	if err := claimed(); err != nil {
+		return errors.Join(err, o.Directory.Close())
 	}
 	n, err := Open(ctx, o)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -110,12 +111,16 @@ type objects struct {
 	copied   map[string]bool             // intact, to the new cluster's store
 	holes    map[string][]bool           // the damaged blocks of objects that were copied all the same
 	unlisted []error                     // why places could not be listed
+
+	namesakes map[string]bool // keys under which the store has an object of another history
+	others    []search.Place  // the survivors' stores
+	search    *search.Search  // see searcher
 }
 
 func newObjects() *objects {
 	return &objects{
 		local: make(map[string][]objstore.Store), damaged: make(map[string]bool), checked: make(map[string]bool), holes: make(map[string][]bool),
-		copied: make(map[string]bool),
+		copied: make(map[string]bool), namesakes: make(map[string]bool),
 	}
 }
 
@@ -138,7 +143,7 @@ func (o *objects) places(key string) (places []objstore.Store) {
 		return nil
 	}
 	id, _ := coldobject.ParseKey(key)
-	if _, ok := o.stored[id]; ok {
+	if _, ok := o.stored[id]; ok && !o.namesakes[key] {
 		places = append(places, o.store)
 	}
 	return append(places, o.local[key]...)
@@ -147,8 +152,10 @@ func (o *objects) places(key string) (places []objstore.Store) {
 // addAll notes the objects that a survivor has. A place that fails matters only if objects are missing: see listLosses.
 func (o *objects) addAll(ctx context.Context, s Survivor) {
 	for _, place := range s.Objects {
+		o.others = append(o.others, search.Place{Name: "a store that " + s.Dir + " has used", Store: place, Own: true})
 		for object, err := range place.List(ctx, "g") {
 			if err != nil {
+				o.others = o.others[:len(o.others)-1]
 				o.unlisted = append(o.unlisted, fmt.Errorf("the cold objects in a store that %s has used: %w", s.Dir, err))
 				break
 			}
@@ -162,7 +169,8 @@ func (o *objects) lost(group uint32, object uint64) bool {
 	return len(o.places(coldobject.Of(group, object).Key())) == 0
 }
 
-// copyObjects copies the objects that the new cluster's store lacks. Those without any intact copy are added to the losses.
+// copyObjects copies the objects that the new cluster's store lacks. It rebuilds what it can of those without
+// any intact copy, and adds the rest to the losses.
 func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 	var mu sync.Mutex
 	var damaged []damagedObject
@@ -190,11 +198,14 @@ func (p *Plan) copyObjects(ctx context.Context, to objstore.Store) error {
 	if err != nil {
 		return fmt.Errorf("copy %w", err)
 	}
-	if len(damaged) == 0 {
+	if len(damaged)+len(p.findable) == 0 {
 		return nil
 	}
 	for _, d := range damaged {
 		p.noteDamaged(d)
+	}
+	if err := p.rebuild(ctx, to); err != nil {
+		return fmt.Errorf("rebuild lost objects: %w", err)
 	}
 	if err := p.listLosses(); err != nil {
 		return err

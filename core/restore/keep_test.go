@@ -37,13 +37,15 @@ func beforeRewrite(t *testing.T, s shared, disk *faultfs.FS) *node.Node {
 	return n
 }
 
-// An older copy of the store has the only remaining bytes, in objects that the survivor no longer knows.
+// An older copy of the store lacks a stream of the survivor, and may have bytes that no proof reaches.
 func TestARecoveryThatLacksObjectsKeepsTheStoresRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		bucket, disk := faultfs.New(), faultfs.New()
 		s := on(t, bucket)
 		n := beforeRewrite(t, s, disk)
 		older := bucket.KillClone()
+		create(t, n, 45)
+		checkpoint()
 		rewrite(t, n)
 		if err := node.NewScrubber(n).Journal(t.Context()); err != nil { // the log has the bytes too
 			t.Fatal(err)

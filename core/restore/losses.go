@@ -100,7 +100,7 @@ func (p *Plan) eachHole(name stream.Name, id, from, to uint64, visit func(from, 
 		if s.Inherited != nil {
 			p.eachHole(s.Inherited.Source, s.Inherited.SourceID, s.From, s.To, visit)
 		} else {
-			p.objects.eachLost(group, s, visit)
+			p.objects.eachLost(group, s, p.exceptFindable(incarnation{name, id}, visit))
 		}
 	}
 }

@@ -33,7 +33,7 @@ func (p *Plan) checkTakeover(ctx context.Context) error {
 		if last == 0 { // no leader's root is there, as after a takeover, which skips spareTerms
 			last = known + spareTerms
 		}
-		if id.Object>>stream.ObjectTermShift > last {
+		if id.Object>>stream.ObjectTermShift > last && !isRebuilt(id) {
 			return usedByMember(id.Key() + " is of a later term than the checkpoints")
 		}
 	}

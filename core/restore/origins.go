@@ -206,6 +206,9 @@ func (p *Plan) loadGroup(ctx context.Context, g uint32, o origin) (m *stream.Mac
 		if o.unsure {
 			maps.Copy(p.unsure, o.replica.Last)
 		}
+		if err := p.dropNamesakes(ctx, g, o.replica); err != nil {
+			return nil, err
+		}
 		m.Salvage(func(object uint64) bool {
 			if err != nil {
 				return false

@@ -12,6 +12,7 @@ import (
 
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/storage/datadir"
 	"ursula/core/stream"
@@ -33,6 +34,9 @@ type Plan struct {
 	term    uint64                 // the newest that is known of the old cluster
 	damage  []error                // the losses other than bytes in missing objects
 	kept    manifest.BackupID      // see Report.Kept
+
+	histories []*search.Origin            // by group
+	findable  map[incarnation][][2]uint64 // the positions in lost objects that other objects have, until they are rebuilt
 
 	live      *liveStore      // below corrected
 	corrected *correctedStore // the same as store.backend; nil if there is no store
@@ -107,6 +111,9 @@ func prepare(ctx context.Context, from objstore.Conditional, o Options, s *scrat
 		return nil, err
 	}
 	if err := p.identify(origins); err != nil {
+		return nil, err
+	}
+	if err := p.foreseeRebuild(ctx); err != nil {
 		return nil, err
 	}
 	if err := p.listLosses(); err != nil {
@@ -190,7 +197,7 @@ func (p *Plan) load(ctx context.Context, c *choice) error {
 		if g == 0 {
 			p.Settings = settingsOf(m)
 		}
-		p.groups = append(p.groups, m)
+		p.groups, p.histories = append(p.groups, m), append(p.histories, p.history(g, origin, m))
 		p.noteEmptied(uint32(g), origin, m)
 	}
 	if p.options.Backup == "" {

@@ -88,6 +88,7 @@ type Report struct {
 	Fallback  string        // the dated name of the restored backup, if a newer one of the requested name lacks parts
 	Refreshed bool          // Execute has moved on to newer roots, because the running cluster deleted objects of the plan's
 	Copied    int64         // bytes of cold objects that were copied
+	Rebuilt   int64         // bytes of streams in lost or damaged objects that other objects have
 }
 
 // Group is one restored group.
@@ -211,14 +212,24 @@ func (p *Plan) fill(ctx context.Context) error {
 	if err := restoreMetadata(p.groups, p.store.slots, p.store.notes, p.Store, now); err != nil {
 		return err
 	}
+	if err := p.recordHistories(now); err != nil {
+		return err
+	}
 	o.Groups = p.Store.Groups
-	if err := node.Seed(ctx, o, p.groups, p.term+spareTerms); err != nil {
+	var unsupplied error
+	supply := func() error { unsupplied = p.supplyLocally(ctx); return unsupplied }
+	if err := node.Seed(ctx, o, p.groups, p.term+spareTerms, supply); err != nil && unsupplied == nil {
 		return fmt.Errorf("make the data directory: %w", err)
 	}
+	return unsupplied
+}
+
+// supplyLocally is supply for a new cluster that keeps its objects in the data directory.
+func (p *Plan) supplyLocally(ctx context.Context) error {
 	if p.TakesOver || p.options.To != nil {
 		return nil
 	}
-	local, err := o.Objects()
+	local, err := p.options.Node.Objects()
 	if err != nil {
 		return err
 	}

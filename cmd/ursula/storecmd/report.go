@@ -30,6 +30,9 @@ func printPlan(w io.Writer, r *restore.Report, source coldstore.Description) err
 	for _, file := range r.Repaired {
 		fmt.Fprintf(w, "repaired: %s is damaged, and all of its entries are recovered\n", file)
 	}
+	if r.Rebuilt > 0 {
+		fmt.Fprintf(w, "found: %d bytes of streams whose objects are missing or damaged are in other objects\n", r.Rebuilt)
+	}
 	for _, name := range r.Renamed {
 		fmt.Fprintf(w, "renamed: a backup with the name of a newer one is kept as %s\n", name)
 	}
