@@ -90,10 +90,15 @@ func (p Purge) content(ctx context.Context, store objstore.Store, key string) ([
 // some of its ranges, which the current store no longer has.
 func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]int64) error {
 	for _, n := range p.Damage {
-		if _, err := n.Check(ctx, p.Current); err == nil {
+		_, err := n.Check(ctx, p.Current)
+		switch {
+		case err == nil:
 			continue // it is repaired, or another member's copy
-		} else if !cold.IsLost(err) {
+		case !cold.IsLost(err):
 			return err
+		case errors.Is(err, objstore.ErrNotFound) && originals[n.Key] > 0:
+			// Purge.check knows only the objects of this member's replicas.
+			return fmt.Errorf("%w: %w", ErrNeeded, audit.LastCopy("the current store lacks %s", n.Key))
 		}
 		if err := p.checkCopy(ctx, c, n.Key); err != nil {
 			return err
