@@ -127,3 +127,38 @@ func TestNoCheckpointBuildsOnARottenTable(t *testing.T) {
 		w.checkPublished(t)
 	})
 }
+
+// Nothing lists the damage of an object that only backups need.
+func TestARottenBackupIsNoOtherCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		place := func() string {
+			state := w.group.Freeze()
+			defer state.Release()
+			return coldobject.ID{Object: state.Flushed("v1/victim").Extents[0].Object}.Key()
+		}
+		w.create("v1/victim", marker)
+		w.create("v1/monday", "x")
+		w.create("v1/tuesday", "y")
+		pass(time.Minute)
+		var places []string
+		for _, day := range []string{"monday", "tuesday"} {
+			w.backUp(day)
+			pass(time.Minute)
+			places = append(places, place())
+			w.delete(stream.Name("v1/" + day))
+			w.scrub(t) // moves the victim to a new object
+		}
+		w.group.do(*cold.DamageNote{Damage: w.rot(t, place())}.Add())
+		pass(time.Minute)
+		backups := &backup.Manager{Groups: oneGroup{w.group}, Store: w.store}
+		if err := backups.CheckDeletion(t.Context(), "monday"); err != nil {
+			t.Errorf("with another good copy: %v", err)
+		}
+		w.rot(t, places[1])
+		if err := backups.CheckDeletion(t.Context(), "monday"); !errors.Is(err, audit.ErrLastCopy) {
+			t.Errorf("with another copy that is rotten: %v", err)
+		}
+	})
+}

@@ -82,10 +82,10 @@ func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 			others = append(others, id)
 		}
 	}
-	if wanted, err = search.copies(ctx, own, wanted); err != nil || len(wanted) == 0 {
+	if wanted, err = search.copies(ctx, own, wanted, search.exists); err != nil || len(wanted) == 0 {
 		return err
 	}
-	elsewhere, err := search.copies(ctx, others, wanted)
+	elsewhere, err := search.copies(ctx, others, wanted, search.intact)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (s span) coveredBy(others []span) bool {
 type copySearch struct {
 	store   objstore.Conditional
 	damaged map[string]bool // by key
-	present map[string]bool // caches whether an object exists
+	present map[string]bool // caches the results of exists and intact
 }
 
 // endangered returns the ranges that the groups' checkpoints locate in damaged objects. If a checkpoint is older than such an
@@ -148,12 +148,16 @@ func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incar
 }
 
 // copies returns the parts of the wanted ranges that the backups have in objects without known damage.
-func (c *copySearch) copies(ctx context.Context, backups []manifest.BackupID, wanted map[incarnation][]span) (map[incarnation][]span, error) {
+// usable decides whether such an object counts.
+func (c *copySearch) copies(
+	ctx context.Context, backups []manifest.BackupID, wanted map[incarnation][]span,
+	usable func(ctx context.Context, key string) (bool, error),
+) (map[incarnation][]span, error) {
 	found := make(map[incarnation][]span)
 	visit := func(s incarnation, r span, key string) error {
 		for _, w := range wanted[s] {
 			if both := (span{max(r.from, w.from), min(r.to, w.to)}); both.from < both.to && !c.damaged[key] {
-				if exists, err := c.exists(ctx, key); !exists {
+				if ok, err := usable(ctx, key); !ok {
 					return err
 				}
 				found[s] = append(found[s], both)
@@ -180,6 +184,19 @@ func (c *copySearch) exists(ctx context.Context, key string) (bool, error) {
 		objstore.Forget(c.store, key) // a cache may remember an object that is gone
 		_, err := c.store.Stat(ctx, key)
 		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			return false, err
+		}
+		c.present[key] = err == nil
+	}
+	return c.present[key], nil
+}
+
+// intact reads all of an object, because nothing lists the damage of one that only backups need.
+// It does not read an object that the deleted backup has too, since that very copy stays.
+func (c *copySearch) intact(ctx context.Context, key string) (bool, error) {
+	if _, known := c.present[key]; !known {
+		_, err := cold.Damage{Key: key, Anywhere: true}.Check(ctx, c.store)
+		if err != nil && !cold.IsLost(err) {
 			return false, err
 		}
 		c.present[key] = err == nil
