@@ -23,8 +23,7 @@ func restoreMetadata(
 		var batch stream.MetadataBatch
 		var failed error
 		m.EachMetadata("", func(key string, value []byte, _ uint64) bool {
-			if strings.HasPrefix(key, "cluster/") || strings.HasPrefix(key, cold.BackupNotes) || strings.HasPrefix(key, cold.DamageNotes) ||
-				subscription.LostInRestore(key) {
+			if strings.HasPrefix(key, "cluster/") || strings.HasPrefix(key, cold.BackupNotes) || subscription.LostInRestore(key) {
 				batch.Sets = append(batch.Sets, stream.MetadataSet{Key: key})
 				return true
 			}
