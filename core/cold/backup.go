@@ -110,7 +110,7 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 	}
 	part := manifest.BackupPart{To: r.NextObject(), Root: r.published.root}
 	part.Root.Lineage = r.Lineage() // which shows a search the history that the bytes are of
-	if !r.inClaimedTerm() { // the bound may be of a later term, and would then outrank the part of another leader
+	if !r.inClaimedTerm() {         // the bound may be of a later term, and would then outrank the part of another leader
 		return 0, manifest.BackupDamage{}
 	}
 	if len(missing) > 0 {
