@@ -225,6 +225,33 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: a tab joins a follow-up that is posted between its lookups`, async () => {
+    const [backend, first, second] = await asked(steps("guarded", "server"), 2);
+    const handle = backend.handle.bind(backend);
+    backend.handle = async (request) => {
+      if (request.headers.has("Answer-Id")) return handle(request);
+      backend.handle = handle;
+      await approve(first);
+      await ended(first);
+      return handle(request);
+    };
+    await approve(second);
+    await ended(second);
+    assert.deepEqual([backend.outcome(second.chat, []), backend.runs], [await reloaded(backend), ["0", "1"]]);
+  });
+
+  test(`AI SDK ${version}: an outdated page can resume from onError`, async () => {
+    const backend = new Backend(stack, steps("server"));
+    let [count, codes] = [0, []];
+    const onError = ({ code }) => void (codes.push(code), page.chat.resumeStream());
+    const page = open(backend, { onChunk: () => count++ === 4 && void page.chat.stop(), options: { onError } });
+    await page.chat.sendMessage(backend.questions[0], named);
+    await until(() => backend.prompts.length === 2);
+    await page.chat.sendMessage();
+    await until(() => page.chat.status === "ready" && textOf(page.chat).endsWith("END"));
+    assert.deepEqual([codes, backend.outcome(page.chat, [])], [["message-outdated"], await reloaded(backend)]);
+  });
+
   test(`AI SDK ${version}: an earlier message runs no tool and sends no follow-up`, async () => {
     const [backend, first] = await asked(oneStep("client"), 1, { onToolCall() {} });
     const page = open(backend, { options: { sendAutomaticallyWhen: () => true } });

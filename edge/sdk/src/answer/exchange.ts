@@ -8,7 +8,7 @@ import { type Chunk, heartbeatMs, type Message } from "./format.js";
 import { merge } from "./merge.js";
 import { asContinued } from "./message.js";
 import { Pacer } from "./pacer.js";
-import { canJoin, checkIsCurrent, hasFailed } from "./progress.js";
+import { canJoin, checkIsCurrent, hasFailed, isOutdated } from "./progress.js";
 import { type Lookup, Reader, type Reconnect, type ResumeOptions } from "./reader.js";
 import { isLasting, refusalIn } from "./refusal.js";
 import { answerOf, type ChatRequest, isEarlier, withAnswer } from "./request.js";
@@ -72,7 +72,12 @@ export class Exchange<R extends ChatRequest> {
     return this.#deliver(async () => {
       const message = continuedBy(this.request);
       const named = used && (message ?? this.request.messages?.at(-1))?.role === "assistant" ? null : answerOf(this.request);
-      const [chosen, sent] = message ? await this.#choose(message, named, recent.started) : [named ?? randomId(), message];
+      // Another page may post between two lookups. A second pass finds its follow-up, and joins it.
+      const choose = (of: Message): Promise<[string | Answer, Message]> => this.#choose(of, named, recent.started).catch((error: unknown) => {
+        if (!isOutdated(error)) throw error;
+        return this.#choose(of, named, recent.started);
+      });
+      const [chosen, sent] = message ? await choose(message) : [named ?? randomId(), message];
       if (chosen instanceof Answer) return this.#chain(chosen, "join", message);
       const old = named !== null && replaces(this.request) ? await this.#find(named, "once", isLasting) : undefined;
       old?.close();
@@ -122,7 +127,7 @@ export class Exchange<R extends ChatRequest> {
       sent = withoutUsedApprovals(sent, found.continues ?? sent);
     }
     newest ??= await this.#origin(message);
-    if (newest?.continues !== undefined) await checkIsCurrent(message, newest);
+    if (newest?.continues !== undefined) await checkIsCurrent(message, newest).finally(() => { newest.close(); });
     newest?.close();
     return [free ?? randomId(), newest && hasFailed(newest) ? withoutOpenCalls(sent) : sent];
   }

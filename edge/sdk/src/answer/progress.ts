@@ -53,12 +53,16 @@ export function canJoin(message: Message, answer: Answer): boolean {
   return own.calls === stored.calls && own.tail === stored.tail && begun(message.parts) <= begun(before) && (!answer.end || isBehind(message, answer));
 }
 
+const outdated = "message-outdated";
+
+export const isOutdated = (error: unknown): boolean => (error as { code?: unknown } | null)?.code === outdated;
+
 /**
  * Returns once the message's newest answer has ended, if the page has all of it. Otherwise a new answer would fork the message.
  * The page cannot join in the middle: outside a resume, the AI SDK neither replaces a message nor continues a text.
  */
 export async function checkIsCurrent(message: Message, newest: Answer): Promise<void> {
   await newest.until(() => isBehind(message, newest));
-  if (isBehind(message, newest)) throw Object.assign(new Error("The answer has gone on without this page. Reload to see it."), { code: "message-outdated" });
+  if (isBehind(message, newest)) throw Object.assign(new Error("The answer has gone on without this page. Reload to see it."), { code: outdated });
   if (typeof newest.end === "object") throw newest.end.error;
 }
