@@ -252,6 +252,24 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([codes, backend.outcome(page.chat, [])], [["message-outdated"], await reloaded(backend)]);
   });
 
+  test(`AI SDK ${version}: tabs that retry a message without calls get one answer`, async () => {
+    const cut = [{ type: "text-start", id: "0" }, { type: "error", error: "broken" }];
+    for (const fail of [() => Promise.reject(new Error("overloaded")), async () => ({ stream: ReadableStream.from(cut) })]) {
+      const backend = new Backend(stack, steps("server"));
+      const { doStream } = backend.model;
+      // The script counts the assistant's messages, of which the failed step may leave one.
+      const retried = ({ prompt }) => doStream({ prompt: prompt.filter(({ role, content }) => role !== "assistant" || content.some(({ type }) => type === "tool-call")) });
+      backend.model.doStream = () => ((backend.model.doStream = retried), fail());
+      const chats = [open(backend), open(backend), open(backend)].map(({ chat }) => chat);
+      await chats[0].sendMessage(backend.questions[0], named);
+      for (const chat of chats.slice(1)) await (chat.setMessages(backend.questions), chat.resumeStream());
+      for (const group of [chats.slice(0, 2), chats.slice(2)]) await Promise.all(group.map((chat) => chat.sendMessage()));
+      const want = await reloaded(backend, named);
+      assert.deepEqual([want.error, want.serverRuns, want.prompts.length], [undefined, ["0"], 2]);
+      for (const chat of chats) assert.deepEqual([chat.error, textOf(chat)], [undefined, textOf(want)]);
+    }
+  });
+
   test(`AI SDK ${version}: an earlier message runs no tool and sends no follow-up`, async () => {
     const [backend, first] = await asked(oneStep("client"), 1, { onToolCall() {} });
     const page = open(backend, { options: { sendAutomaticallyWhen: () => true } });

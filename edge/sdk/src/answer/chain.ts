@@ -3,6 +3,7 @@ import { corrections } from "./decisions.js";
 import { attemptOf, Calls, followUpId, maxAttempts } from "./followup.js";
 import type { Fields, Message } from "./format.js";
 import { chunksOf, chunksOfTool, isCall, isResult, lastStep, resultOf, silent, unannounced } from "./message.js";
+import { hasFailed } from "./progress.js";
 
 /**
  * What the page has of the message. After `resume` it starts from nothing. With `send` and `join` it has all that precedes the answer,
@@ -151,6 +152,8 @@ export class Chain {
       const open = openCallsIn(own);
       if (typeof answer.end === "object") return chunks.concat(open[0] ? own.slice(0, own.indexOf(open[0])) : own);
       chunks = chunks.concat(replay && answer.continues !== undefined ? muted(own, this.entry === "history") : own);
+      // A message without calls is rarely continued unless it has failed, so most resumes save that request.
+      if (this.#calls.isEmpty && !(answer.continues !== undefined && hasFailed({ chunks: own }))) return chunks;
       const next = (replay || (answer.end && open.length > 0)) && (await this.#followUp());
       if (!next) return chunks;
       answer.close();

@@ -97,7 +97,8 @@ export class Exchange<R extends ChatRequest> {
    */
   async #choose(message: Message, named: string | null, started?: string): Promise<[string | Answer, Message]> {
     const keyOf = (of: Message): string | undefined => new Calls(this.request.chatId, of).key;
-    const key = keyOf(message);
+    const calls = new Calls(this.request.chatId, message);
+    const key = calls.isEmpty && named !== null ? undefined : calls.key;
     let [sent, free] = [message, key === undefined ? named : null];
     let newest: Answer | undefined;
     // The AI SDK repeats the headers of the previous request, so the application's ID counts only if it is new.

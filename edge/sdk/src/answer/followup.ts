@@ -35,9 +35,13 @@ export class Calls {
     this.#stepHasCalls = true;
   }
 
-  /** The ID of the first follow-up to the latest calls. A message without calls or without an ID has none. */
+  get isEmpty(): boolean {
+    return this.#firsts.length === 0;
+  }
+
+  /** The ID of the first follow-up to the latest calls, or to a message without calls. A message without an ID has none. */
   get key(): string | undefined {
-    if (!this.#messageId || this.#firsts.length === 0) return undefined;
+    if (!this.#messageId) return undefined;
     return hash(JSON.stringify([this.chatId, this.#messageId, this.#firsts.length, this.#firsts.at(-1)]));
   }
 }

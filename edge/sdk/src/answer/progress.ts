@@ -5,7 +5,7 @@ import { hasResult, isResult, lastStep } from "./message.js";
 
 const isTool = ({ toolCallId }: Fields): boolean => toolCallId !== undefined;
 
-export const hasFailed = ({ chunks }: Answer): boolean => chunks.some(({ type }) => type === "error" || type === "abort");
+export const hasFailed = ({ chunks }: { chunks: readonly Fields[] }): boolean => chunks.some(({ type }) => type === "error" || type === "abort");
 
 /** Returns as much of the parts after an answer as a comparison needs. A page reads nothing after an error. */
 function partsAfter({ continues, chunks }: Answer): Fields[] {
