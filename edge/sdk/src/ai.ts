@@ -9,6 +9,7 @@ import { type Chunk, type Fields, heartbeatMs, type Mark, markType, type Stored 
 import { asContinued } from "./answer/message.js";
 import type { Reconnect, ResumeOptions } from "./answer/reader.js";
 import { answerHeader, answerOf, type ChatRequest } from "./answer/request.js";
+import { Gate } from "./answer/gate.js";
 import { Gatherer } from "./answer/gatherer.js";
 import type { Cancel, Stream } from "./index.js";
 
@@ -49,8 +50,13 @@ export interface WriteOptions extends Cancel {
   messages?: readonly { role: string }[];
 }
 
-/** Starts an answer's generation. The signal aborts when the writer has ended. */
-export type Generate = (signal: AbortSignal) => ReadableStream<Chunk> | PromiseLike<ReadableStream<Chunk>>;
+/**
+ * Starts an answer's generation. The signal aborts when the writer has ended.
+ *
+ * A tool that awaits `stored` starts only when its call is stored and the answer is still open. Call it once for each run, and pass the
+ * option `messages`. If the answer ends first, the promise never settles, because the AI SDK starts a tool whose callback has failed.
+ */
+export type Generate = (signal: AbortSignal, stored: (toolCallId: string) => Promise<void>) => ReadableStream<Chunk> | PromiseLike<ReadableStream<Chunk>>;
 
 /**
  * Writes an answer, such as `streamText(…).toUIMessageStream()`, to an empty JSON stream, and closes the stream. Each chunk is
@@ -76,10 +82,21 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> 
   const gatherer = new Gatherer(stream, gatherMs, JSON.stringify(failed), beat, signal);
   const unseen = new Set(textTypes);
   let seq = 0;
-  const add = (chunk: Stored): void => {
+  let ended = false;
+  const add = (chunk: Stored, urgent = false): void => {
     const text = JSON.stringify(chunk.last ? chunk : { ...chunk, seq });
     seq++;
-    gatherer.add(text, { urgent: Boolean(chunk.delta) && unseen.delete(chunk.type), last: chunk.last });
+    ended ||= Boolean(chunk.last);
+    gatherer.add(text, { urgent: urgent || (Boolean(chunk.delta) && unseen.delete(chunk.type)), last: chunk.last });
+  };
+  const gate = new Gate(continues);
+  const stored = async (toolCallId: string): Promise<void> => {
+    if (!messages) throw new TypeError("stored needs the option messages, which has the approved calls");
+    await gate.pass(toolCallId);
+    // The call may have been stored before a stop, so a heartbeat checks that the stream is open.
+    if (!ended && !gatherer.stopped.aborted) add(mark, true);
+    await gatherer.flush().catch(() => undefined);
+    if (ended || gatherer.stopped.aborted) await new Promise(() => undefined);
   };
   const cancel = (): void => void reader?.cancel().catch(() => undefined);
   gatherer.stopped.addEventListener("abort", cancel);
@@ -90,7 +107,7 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> 
     add({ ...mark, data: { answer, continues } satisfies Mark });
     if (!reader) {
       await gatherer.flush();
-      reader = (await (source as Generate)(gatherer.stopped)).getReader();
+      reader = (await (source as Generate)(gatherer.stopped, stored)).getReader();
       gatherer.stopped.throwIfAborted();
     }
     for (let next; !(next = await reader.read()).done; ) {
@@ -99,6 +116,7 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> 
       // Follow-ups are named by their message's ID, so every page must get the same.
       if (messages && chunk.type === "start") (chunk as Fields).messageId = continues?.id ?? (chunk as Fields).messageId ?? answer;
       add(chunk);
+      gate.add(chunk as Fields);
       if (chunk.last) {
         cancel();
         return;

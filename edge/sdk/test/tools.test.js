@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { chatTransport } from "@ursula/sdk/ai";
-import { create, json, until } from "./setup.js";
+import { bucket, create, json, token, until } from "./setup.js";
 import { behaviour, converse } from "./tools-user.js";
 import { Backend, scriptOf, stackOf } from "./tools.js";
 
@@ -268,6 +268,29 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
       assert.deepEqual([want.error, want.serverRuns, want.prompts.length], [undefined, ["0"], 2]);
       for (const chat of chats) assert.deepEqual([chat.error, textOf(chat)], [undefined, textOf(want)]);
     }
+  });
+
+  test(`AI SDK ${version}: a tool starts only when its call is stored, and not after a stop`, async () => {
+    const backend = new Backend(stack, steps("server", "server"));
+    const { doStream } = backend.model;
+    const sameId = (chunk) => (chunk.type === "tool-call" ? { ...chunk, toolCallId: "same" } : chunk);
+    backend.model.doStream = async (request) => {
+      const transform = (chunk, to) => chunk.type.startsWith("tool-input-") || to.enqueue(sameId(chunk));
+      return { stream: (await doStream(request)).stream.pipeThrough(new TransformStream({ transform })) };
+    };
+    const found = [];
+    backend.tools.server.execute = async ({ name }) => {
+      const response = await fetch(bucket.stream(`chats/ann/${backend.id}/answers/q0`).url, { headers: { Authorization: `Bearer ${token}` } });
+      return found.push((await response.json()).some(({ input }) => input?.name === name));
+    };
+    await open(backend).chat.sendMessage(backend.questions[0], named);
+    assert.deepEqual(found, [true, true]);
+
+    // The model's last chunk, which starts the tool, is its step number 7.
+    const stopped = new Backend(stack, steps("server"), (step) => step === 7 && stopped.stop());
+    const { chat } = open(stopped);
+    await chat.sendMessage(stopped.questions[0], named);
+    assert.deepEqual([chat.error.message, stopped.runs], ["The answer was stopped.", []]);
   });
 
   test(`AI SDK ${version}: an earlier message runs no tool and sends no follow-up`, async () => {
