@@ -293,6 +293,25 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.deepEqual([chat.error.message, stopped.runs], ["The answer was stopped.", []]);
   });
 
+  test(`AI SDK ${version}: a stale tab's approval runs nothing again after the streams with a TTL are gone`, async () => {
+    const backend = new Backend(await stackOf(name, (code) => code.replace("ttlSeconds = undefined", "ttlSeconds = 3600")), oneStep("guarded"));
+    const [first, second, ids] = [open(backend), open(backend), []];
+    const handle = backend.handle.bind(backend);
+    backend.handle = (request) => (request.method === "POST" && ids.push(request.headers.get("Answer-Id")), handle(request));
+    await first.chat.sendMessage(backend.questions[0], named);
+    await (second.chat.setMessages(backend.questions), second.chat.resumeStream());
+    await approve(first);
+    await ended(first);
+    const [expired, headers] = [[], { Authorization: `Bearer ${token}` }];
+    for (const id of ids) {
+      const { url } = bucket.stream(`chats/ann/${backend.id}/answers/${id}`);
+      if ((await fetch(url, { method: "HEAD", headers })).headers.has("Stream-TTL")) expired.push([id, (await fetch(url, { method: "DELETE", headers })).ok]);
+    }
+    await approve(second);
+    await ended(second);
+    assert.deepEqual([expired, backend.runs, backend.outcome(second.chat, [])], [[["q0", true]], ["0"], backend.outcome(first.chat, [])]);
+  });
+
   test(`AI SDK ${version}: an earlier message runs no tool and sends no follow-up`, async () => {
     const [backend, first] = await asked(oneStep("client"), 1, { onToolCall() {} });
     const page = open(backend, { options: { sendAutomaticallyWhen: () => true } });
