@@ -502,3 +502,53 @@ func TestRepairOfAnObjectThatASplitShares(t *testing.T) {
 		m.finish()
 	})
 }
+
+// Another cluster has claimed the emptied prefix, or a restore has taken the store over.
+func TestRepairWritesNothingToTheStoreOfAnother(t *testing.T) {
+	foreign, restored := testStore, testStore
+	foreign.Store, restored.Epoch = "other", 2
+	for _, other := range []manifest.StoreIdentity{foreign, restored} {
+		mend(t, func(t *testing.T, m mending) {
+			m.create("v1/a", "hello")
+			m.stored()
+			key, versions := m.keyOf("v1/a"), m.copyStore()
+			for key := range versions {
+				m.ok(m.store.Delete(t.Context(), key))
+			}
+			m.ok(manifest.Claim(t.Context(), m.store, other))
+			if _, err := m.Describe(t.Context()); !errors.Is(err, repair.ErrRefused) {
+				t.Errorf("in the store of %+v: Describe = %v", other, err)
+			}
+			if _, err := m.Put(t.Context(), 0, key, versions[key]); !errors.Is(err, repair.ErrRefused) || m.copyStore()[key] != nil {
+				t.Errorf("in the store of %+v: Put = %v, or wrote the object", other, err)
+			}
+		})
+	}
+}
+
+// After a rollback, release 0.6 used a key again, for an object that may differ only in its bytes.
+func TestPutRefusesACopyThatADigestRefutes(t *testing.T) {
+	mend(t, func(t *testing.T, m mending) {
+		m.create("v1/a", strings.Repeat("a", 100))
+		m.createMessages("v1/j", 100)
+		key, good := m.commitObject("v1/a", "v1/j")
+		id, _ := coldobject.ParseKey(key)
+		m.ok(m.store.Delete(t.Context(), key))
+		for wrong := range 2 {
+			var ranges []coldobject.Range
+			for _, r := range []repair.Replacement{m.part("v1/a", 0, 100), m.part("v1/j", 0, 900)} {
+				ranges = append(ranges, coldobject.Range{Name: stream.Name(r.Name), ID: r.ID, To: uint64(len(r.Data)), Parts: [][]byte{r.Data}, Ends: r.Ends})
+			}
+			ranges[wrong].Parts[0][0]++
+			o, err := coldobject.Build(nil, id, ranges)
+			m.ok(err)
+			if outcome, err := m.Put(t.Context(), 0, key, bytes.Join(o.Parts, nil)); !errors.Is(err, repair.ErrRefused) {
+				t.Fatalf("Put with other bytes of %s = %s, %v", ranges[wrong].Name, outcome, err)
+			}
+		}
+		if outcome, err := m.Put(t.Context(), 0, key, good); outcome != repair.Stored {
+			t.Fatalf("Put = %s, %v", outcome, err)
+		}
+		m.finish()
+	})
+}

@@ -83,11 +83,23 @@ func (n *Node) Describe(ctx context.Context) (d repair.Description, err error) {
 	if d.Identity, err = n.options.Identity(ctx); err != nil || !d.Manifest {
 		return d, err
 	}
-	_, err = manifest.ReadIdentity(ctx, n.options.Documents)
-	if d.Unclaimed = isLost(err); d.Unclaimed {
-		return d, nil
-	}
+	d.Unclaimed, err = n.checkOwner(ctx)
 	return d, err
+}
+
+// checkOwner refuses a store whose identity is that of another cluster, or of a later restore of this one.
+func (n *Node) checkOwner(ctx context.Context) (unclaimed bool, _ error) {
+	if n.options.Documents == nil {
+		return false, nil
+	}
+	own, err := n.options.Identity(ctx)
+	if err != nil {
+		return false, err
+	}
+	if err = manifest.CheckOwner(ctx, n.options.Documents, own); isLost(err) {
+		return true, nil
+	}
+	return false, refusalOf(err)
 }
 
 // isLost reports whether an error proves that an object or a document is missing or damaged.

@@ -9,12 +9,16 @@ import (
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
+	"ursula/core/stream"
 )
 
 // Put implements repair.Cluster. If the object becomes garbage and is deleted meanwhile, the copy is an orphan.
 func (n *Node) Put(ctx context.Context, group uint32, key string, content []byte) (repair.Outcome, error) {
 	if len(content) > repair.MaxObject {
 		return "", refuse("an object has at most %d bytes", repair.MaxObject)
+	}
+	if _, err := n.checkOwner(ctx); err != nil { // unlike a flush, a copy does not wait for the claim of a root
+		return "", err
 	}
 	if backup, of, ok := manifest.ParseBackupKey(key); ok && of == group {
 		return n.putPart(ctx, group, backup, content)
@@ -78,6 +82,7 @@ func (c content) ReadAt(_ context.Context, dst []byte, offset int64) (int, error
 }
 
 // checkFit refuses a copy unless it has the size, and each of the ranges, that a group's state knows of the object.
+// It also refuses one that a stream's digest refutes.
 func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied content) error {
 	state, object := g.Freeze(), id.In(g.ID())
 	defer state.Release()
@@ -88,8 +93,8 @@ func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied conten
 	if err != nil {
 		return refuse("the copy is not intact: %w", err)
 	}
-	fitting := 0
-	for _, st := range streamsOf(state, index) {
+	fitting, streams := 0, streamsOf(state, index)
+	for _, st := range streams {
 		for _, r := range st.Ranges {
 			if e, ok := entryOf(index, st, r); ok && r.Object == object && hasRecords(e, st, r) {
 				fitting++
@@ -102,5 +107,47 @@ func checkFit(ctx context.Context, g cold.Group, id coldobject.ID, copied conten
 	if live := state.LiveIn(object).Ranges; fitting != live {
 		return refuse("the copy of %s has only %d of the object's %d ranges in their places", id.Key(), fitting, live)
 	}
+	return checkDigests(ctx, id, object, copied, index, streams)
+}
+
+// checkDigests compares a copy with each digest that covers only bytes in it. Up to release 0.6, another history may
+// have used the same key for an object that differs only in its bytes. Other digests would need reads from the store.
+func checkDigests(ctx context.Context, id coldobject.ID, object uint64, copied content, index *coldobject.Index, streams []*stream.Stored) error {
+	var size uint64
+	for _, e := range index.Entries() {
+		size = max(size, e.Offset+e.To-e.From)
+	}
+	var payload []byte // read as far as it is needed
+	for _, st := range streams {
+		if !isDigestedIn(st, object) {
+			continue
+		}
+		sum := stream.NewDigestCheck(st.Info.Digest.From, st.Info.JSON)
+		for _, r := range st.Ranges {
+			from, end := r.Offset+max(r.From.Position, sum.From())-r.From.Position, r.Offset+r.To.Position-r.From.Position
+			if from >= end {
+				continue
+			}
+			for at := uint64(len(payload)); at < end; at = uint64(len(payload)) {
+				n := min(readStep, size-at)
+				parts, err := coldobject.Read(ctx, copied, id, at, n, make([]byte, coldobject.Space(at, n)))
+				if err != nil {
+					return refuse("the copy is not intact: %w", err)
+				}
+				payload = append(payload, bytes.Join(parts, nil)...)
+			}
+			sum = sum.Add(payload[from:end])
+		}
+		if !sum.Equal(st.Info.Digest.Check(st.Info.JSON)) {
+			return refuse("the copy of %s has other bytes of %q than its digest", id.Key(), st.Info.Name)
+		}
+	}
 	return nil
+}
+
+// isDigestedIn reports whether a stream has a digest, and all bytes that it covers are in one object.
+func isDigestedIn(st *stream.Stored, object uint64) bool {
+	d, ranges := st.Info.Digest, st.Ranges
+	return d != nil && len(ranges) > 0 && ranges[0].From.Position <= d.From && ranges[len(ranges)-1].To.Position == st.Info.Tail &&
+		!slices.ContainsFunc(ranges, func(r stream.StoredRange) bool { return r.To.Position > d.From && r.Object != object })
 }
