@@ -147,7 +147,11 @@ func (g *group) putBackPage(ctx context.Context, page *ObjectPage) (fresh []bool
 func (g *group) putBack(ctx context.Context, f *finder, origin *search.Origin, o Object) error {
 	for i, place := range f.places {
 		stored, err := place.Store.Stat(ctx, o.Key)
-		if errors.Is(err, objstore.ErrNotFound) || err == nil && (stored.Size > MaxObject || o.Size != 0 && stored.Size != o.Size) {
+		if err == nil && o.Size != 0 && stored.Size != o.Size {
+			noteNamesake(place, o.Key) // if it is only truncated, it has no index for a search either
+			continue
+		}
+		if errors.Is(err, objstore.ErrNotFound) || err == nil && stored.Size > MaxObject {
 			continue
 		}
 		// The key of a backup's part is random, and the leader compares the part with its own note.
@@ -186,6 +190,7 @@ func (g *group) offer(ctx context.Context, place search.Place, o Object, size in
 	}
 	// A store that does not take a backup's part must not keep the streams from their repair.
 	if errors.Is(err, ErrRefused) || err != nil && isPart(o.Key) && ctx.Err() == nil {
+		noteNamesake(place, o.Key)
 		g.report(Event{Kind: Rejected, Key: o.Key, Source: place.Name, Err: err})
 		return false, nil
 	} else if err != nil {

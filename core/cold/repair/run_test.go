@@ -45,6 +45,8 @@ type cluster struct {
 	fail     func(call int) error
 	forgets  bool // it acknowledges objects, and still lacks them
 	finished error
+	sized    bool // it knows the sizes of its objects
+	refuses  bool // it finds that no copy fits
 }
 
 func newCluster(t *testing.T, objects int) *cluster {
@@ -114,7 +116,13 @@ func (c *cluster) Finish(context.Context) error {
 
 func (c *cluster) Objects(_ context.Context, q repair.Query) (p repair.ObjectPage, err error) {
 	err = c.call(func() {
-		p.Next = c.page(q.After, func(o *lost) { p.Objects = append(p.Objects, repair.Object{Key: o.Key, Bytes: 1}) })
+		p.Next = c.page(q.After, func(o *lost) {
+			lacking := repair.Object{Key: o.Key, Bytes: 1}
+			if c.sized {
+				lacking.Size = int64(len(o.content))
+			}
+			p.Objects = append(p.Objects, lacking)
+		})
 	})
 	return p, err
 }
@@ -135,6 +143,9 @@ func (c *cluster) Ranges(_ context.Context, q repair.Query) (p repair.RangePage,
 }
 
 func (c *cluster) Put(_ context.Context, _ uint32, key string, content []byte) (outcome repair.Outcome, err error) {
+	if c.refuses {
+		return "", repair.ErrRefused
+	}
 	err = c.call(func() {
 		c.changes, outcome = c.changes+1, repair.Unneeded
 		if o := c.objects[key]; o != nil {
@@ -283,6 +294,32 @@ func TestCopiesNeedProof(t *testing.T) {
 			t.Errorf("%+v, want %+v", r.Summary, want)
 		}
 	})
+}
+
+// After a rollback, release 0.6 used keys again. The stream has no digest that would refute the other history's bytes.
+func TestNoRangeIsTakenFromAnotherObjectOfTheSameKey(t *testing.T) {
+	for _, sameSize := range []bool{false, true} {
+		inBubble(t, 1, func(t *testing.T, c *cluster) {
+			c.sized, c.refuses = true, sameSize
+			id, store := coldobject.Of(0, 1), c.copies(-1)
+			ranges := []coldobject.Range{{
+				Name: "v1/s0", ID: 7, To: streamBytes, Parts: [][]byte{bytes.Repeat([]byte("x"), streamBytes)}, Ends: []uint64{streamBytes},
+			}}
+			if !sameSize {
+				ranges = append(ranges, coldobject.Range{Name: "v1/z", ID: 8, To: 1, Parts: [][]byte{{'z'}}, Ends: []uint64{1}})
+			}
+			other, err := coldobject.Build(nil, id, ranges)
+			if err == nil {
+				err = store.Put(t.Context(), id.Key(), other.Parts...)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if r := c.run(false, own("a former store", store)); r.Summary != (repair.Summary{LostBytes: streamBytes}) {
+				t.Errorf("same size %v: %+v", sameSize, r.Summary)
+			}
+		})
+	}
 }
 
 func TestARepairSurvivesAnElectionOrAnInterruptionAtEachCall(t *testing.T) {

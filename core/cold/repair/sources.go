@@ -46,12 +46,19 @@ type sources struct {
 // source is a Source with its failures.
 type source struct {
 	Source
-	progress *Progress
+	progress  *Progress
+	namesakes sync.Map // of storedKey: the copies that contradict what the cluster knows of their keys
 
 	mu       sync.Mutex
 	failure  error // the first one, or the one for which it was given up
 	failures int   // in a row
 	givenUp  bool
+}
+
+// storedKey is a key in one of a source's stores.
+type storedKey struct {
+	store int
+	key   string
 }
 
 // finder searches the sources that were not given up when it was made.
@@ -125,8 +132,9 @@ func (s *sources) finder() *finder {
 			continue
 		}
 		f.sources = append(f.sources, each)
-		for _, store := range each.Stores {
-			f.places = append(f.places, search.Place{Name: each.Name, Store: watched{store, each}, Own: each.Own})
+		for i, store := range each.Stores {
+			w := watched{store, each, i}
+			f.places = append(f.places, search.Place{Name: each.Name, Store: w, Own: each.Own, Namesake: w.isNamesake})
 		}
 	}
 	f.Search, s.current = search.New(f.places...), f
@@ -175,6 +183,19 @@ func (s *source) fail(err error, giveUp bool) bool {
 type watched struct {
 	objstore.Store
 	source *source
+	number int // in source.Stores
+}
+
+// noteNamesake keeps the search from taking parts of a copy by its key, after the whole copy has been turned down.
+func noteNamesake(place search.Place, key string) {
+	if w, ok := place.Store.(watched); ok {
+		w.source.namesakes.Store(storedKey{w.number, key}, true)
+	}
+}
+
+func (w watched) isNamesake(key string) bool {
+	_, ok := w.source.namesakes.Load(storedKey{w.number, key})
+	return ok
 }
 
 func (w watched) outcome(ctx context.Context, key string, err error) error {

@@ -180,6 +180,9 @@ func (s *survey) size(ctx context.Context, id coldobject.ID) (int64, error) {
 func (s *survey) otherLeader(o *Origin, id coldobject.ID) bool {
 	of := leadershipOf(id)
 	ours, theirs := o.leader(of), s.leaders[of]
+	if s.Namesake != nil && !hasRandomNumber(id) && s.Namesake(id.Key()) {
+		return true
+	}
 	return ours != "" && len(theirs) > 0 && !slices.Contains(theirs, ours) || len(theirs) > 1 && !hasRandomNumber(id)
 }
 

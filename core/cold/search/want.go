@@ -65,6 +65,8 @@ type Place struct {
 	// Own says that the cluster itself has used the store: it is its current or a former store, their old versions, or a
 	// node's directory. Such a place needs no identity.
 	Own bool
+	// Namesake, if set, reports whether the caller has found that the object under a key is not the one that the state means.
+	Namesake func(key string) bool
 }
 
 // Proof says why found bytes are the wanted ones.
