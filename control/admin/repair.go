@@ -1,7 +1,9 @@
 package admin
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -38,8 +40,8 @@ type (
 		Key   string `json:"key,omitempty"`
 	}
 	replaceRequest struct {
-		Group uint32               `json:"group"`
-		With  []repair.Replacement `json:"with"`
+		Group uint32       `json:"group"`
+		With  replacements `json:"with"`
 	}
 	outcomes struct {
 		Outcomes []repair.Outcome `json:"outcomes"`
@@ -51,6 +53,26 @@ type (
 		Data []byte `json:"data"`
 	}
 )
+
+type replacements []repair.Replacement
+
+// UnmarshalJSON stops at the replacement that exceeds repair.MaxReplace, for which the leader refuses all. The rest could
+// take 30 times their size in memory.
+func (all *replacements) UnmarshalJSON(data []byte) error {
+	d := json.NewDecoder(bytes.NewReader(data))
+	if first, err := d.Token(); err != nil || first != nil && first != json.Delim('[') {
+		return errors.New("the replacements are not a list")
+	}
+	*all = nil
+	for size := 0; size <= repair.MaxReplace && d.More(); {
+		var r repair.Replacement
+		if err := d.Decode(&r); err != nil {
+			return err
+		}
+		*all, size = append(*all, r), size+r.Size()
+	}
+	return nil
+}
 
 const (
 	// maxReplaceBody allows for the expansion of bytes, names and numbers in JSON.
