@@ -325,6 +325,9 @@ func (n *Node) startWorkers() {
 		if c.Streams != nil {
 			workers = append(workers, n.host.serveStates)
 		}
+	} else if engine := n.groups.At(replica.MetadataGroup).Raft; engine != nil {
+		slots, _, _ := engine.Replica().WatchMetadata(routing.RecordKey)
+		n.splitter.AdoptRestored(slots)
 	}
 	if n.Durable() {
 		workers = append(workers, n.indexer.run, n.indexer.runMerges)

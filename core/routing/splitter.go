@@ -115,6 +115,21 @@ func (s *Splitter) Follow(ctx context.Context) {
 	}
 }
 
+// AdoptRestored takes the place of Follow on a standalone node. That plans no splits, but may be the restore of a cluster that
+// has had some. value is the shared map, or nil. One with a planned split is not from a restore, and is left alone.
+func (s *Splitter) AdoptRestored(value []byte) {
+	if value == nil {
+		return
+	}
+	m, err := DecodeMap(value)
+	if err == nil && len(m.Created()) == m.Groups() {
+		err = s.adopt(m)
+	}
+	if err != nil {
+		s.o.Logger.Error("the restored map of slots is not taken over", "error", err)
+	}
+}
+
 func (s *Splitter) adopt(m *Map) error {
 	return s.o.Table.adopt(m, func() {
 		for id, g := range m.groups {
