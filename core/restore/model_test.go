@@ -66,7 +66,8 @@ type life struct {
 	dropped []string // backups whose deletion has begun
 	began   time.Time
 	serial  int
-	lost    int // records that a restore did not have
+	lost    int  // records that a restore did not have
+	damaged bool // objects may be lost
 
 	cuts            int
 	splits          int
