@@ -329,12 +329,23 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 		}
 		for _, key := range missing {
 			if _, err := former.Stat(ctx, key); err == nil {
-				return fmt.Errorf("%w: the backup %s needs %s, which the current store lacks: copy the backup elsewhere "+
-					"if you need it, then add --with-backups", moving.ErrNeeded, id.Name, key)
+				return refuseForBackup(ctx, current, id.Name, key)
 			} else if !errors.Is(err, objstore.ErrNotFound) {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// refuseForBackup returns the refusal for a key of Inventory.Missing. If that object exists, it is
+// empty, or one of the backup's tables is damaged.
+func refuseForBackup(ctx context.Context, current objstore.Store, backup, key string) error {
+	if _, err := current.Stat(ctx, key); err == nil {
+		return fmt.Errorf("%w: the backup %s is damaged in the current store: run ursula ctl cold repair first", moving.ErrNeeded, backup)
+	} else if !errors.Is(err, objstore.ErrNotFound) {
+		return err
+	}
+	return fmt.Errorf("%w: the backup %s needs %s, which the current store lacks: run ursula ctl cold repair first, "+
+		"or add --with-backups to give the backup up", moving.ErrNeeded, backup, key)
 }

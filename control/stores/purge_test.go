@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -125,7 +126,14 @@ func checkPurgeWithBackup(t *testing.T, copied bool) {
 			t.Errorf("%v, want %v", err, step.want)
 		}
 	}
-	if err := present.Put(ctx, manifest.BackupKey(id, 0)); err != nil {
+	if err := present.Put(ctx, key); err != nil {
+		t.Fatal(err)
+	}
+	err = checkBackups(ctx, former, present, present)
+	if !errors.Is(err, moving.ErrNeeded) || !strings.HasSuffix(err.Error(), "b is damaged in the current store: run ursula ctl cold repair first") {
+		t.Errorf("with a damaged object: %v", err)
+	}
+	if err := errors.Join(present.Put(ctx, key, []byte("metadata")), present.Put(ctx, manifest.BackupKey(id, 0))); err != nil {
 		t.Fatal(err)
 	}
 	if err := checkBackups(ctx, former, present, present); !errors.Is(err, moving.ErrNeeded) {

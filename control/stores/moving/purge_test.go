@@ -107,6 +107,10 @@ func TestPurgeVerifiesContents(t *testing.T) {
 	if got := keys(t, p.Former); !errors.Is(err, moving.ErrNeeded) || !strings.Contains(err.Error(), "cold repair") || got != before {
 		t.Errorf("%v; the store has %s", err, got)
 	}
+	// A repair leaves a damaged object alone if nothing needs it.
+	if _, _, err := p.Run(t.Context(), state{}); err == nil || !strings.Contains(err.Error(), "ursula ctl scrub") {
+		t.Errorf("with a damaged copy that no group here needs: %v", err)
+	}
 	p.AcceptLoss = true
 	if deleted, _, err := p.Run(t.Context(), state{purged}); deleted == 0 || err != nil {
 		t.Errorf("with consent: deleted %d, %v", deleted, err)

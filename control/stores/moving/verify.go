@@ -66,7 +66,15 @@ func (p Purge) checkCopy(ctx context.Context, c Catalog, key string) error {
 	if len(copied) < len(original) {
 		damage = fmt.Sprintf("the current store has only %d of the %d bytes of %s", len(copied), len(original), key)
 	}
-	return fmt.Errorf("%w: %w", ErrNeeded, audit.LastCopy("%s", damage))
+	return refuseForDamage(damage)
+}
+
+// refuseForDamage returns the refusal for a damaged object. A member cannot tell whether a group
+// without a replica here needs the object, so the refusal names the remedy for either case.
+func refuseForDamage(damage string) error {
+	return fmt.Errorf("%w: %w: %s: run ursula ctl cold verify, and the cold repair that it prints; "+
+		"if nothing needs the object, ursula ctl scrub deletes it; or add --accept-loss to give the data up",
+		ErrNeeded, audit.ErrLastCopy, damage)
 }
 
 // content reads an object, up to p.MaxObject bytes and bypassing caches. It returns nil if there is none.
@@ -121,7 +129,7 @@ func (p Purge) checkDamage(ctx context.Context, c Catalog, originals map[string]
 			if index, err := readIndex(ctx, p.Former, id); err != nil {
 				return err
 			} else if wanted == nil || index == nil || overlap(wanted, index) {
-				return fmt.Errorf("%w: %w", ErrNeeded, audit.LastCopy("%s is damaged, and this store's %s may have its bytes", n.Key, key))
+				return refuseForDamage(fmt.Sprintf("%s is damaged, and this store's %s may have its bytes", n.Key, key))
 			}
 		}
 	}
