@@ -249,7 +249,11 @@ func (r *Router) Finish(ctx context.Context) error {
 	_ = initial.Wait()
 	errs[0] = r.renew(ctx, 0)
 	r.recheck(ctx, "", recheckTimeout)
-	return cmp.Or(errs...)
+	if err := cmp.Or(errs...); !errors.Is(err, repair.ErrRefused) {
+		return err
+	}
+	// Only the operator can cure a refusal, and needs to know of all.
+	return errors.Join(slices.DeleteFunc(errs, func(err error) bool { return !errors.Is(err, repair.ErrRefused) })...)
 }
 
 func (r *Router) renew(ctx context.Context, group uint32) error {

@@ -42,14 +42,20 @@ func (n *Node) Reclaim(ctx context.Context) error {
 	if err := n.awaitHeartbeat(ctx, own, 0); err != nil {
 		return err
 	}
+	var damaged []error
 	for group := range uint32(n.options.Groups()) {
 		root, err := manifest.ReadRoot(ctx, store, group)
 		if err == nil {
 			err = checkWriter(own, fmt.Sprintf("the root of group %d", group), root.Store, root.Epoch)
 		}
-		if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+		if errors.Is(err, manifest.ErrDamaged) {
+			damaged = append(damaged, refusalOf(err))
+		} else if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			return refusalOf(err)
 		}
+	}
+	if len(damaged) > 0 {
+		return errors.Join(damaged...)
 	}
 	if err := manifest.Claim(ctx, store, own); err != nil {
 		return refusalOf(err)
