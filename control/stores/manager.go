@@ -444,8 +444,9 @@ func (m *Manager) requireIdentity(documents objstore.Conditional) objstore.Condi
 		advice = fmt.Sprintf("check --s3-endpoint and AWS_ENDPOINT_URL (the node used %s, and now %s)", endpointOf(used), endpointOf(l))
 	}
 	return usedStore{documents, func(context.Context) error {
-		return fmt.Errorf("%w: this node has used %s, but %s is not there: %s; if the store is lost for good, "+
-			"start with another --cold", manifest.ErrForeign, l, manifest.IdentityKey, advice)
+		return fmt.Errorf("%w: this node has used %s, but %s is not there: %s; if the store was emptied or is lost for good, "+
+			"run ursula ctl cold repair before you restart more nodes; if too few still run, start all nodes with another --cold, "+
+			"and then run the repair, which reads this store's old versions (docs/operate/lost-objects.md)", manifest.ErrForeign, l, manifest.IdentityKey, advice)
 	}}
 }
 
