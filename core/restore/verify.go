@@ -36,6 +36,9 @@ type Findings struct {
 	Unknown []string // unreferenced objects whose deletion is overdue
 }
 
+// ErrUnneeded marks the damage of an object that the checkpoints and backups have left behind.
+var ErrUnneeded = errors.New("nothing needs this object")
+
 // deletionDeadline is how long after a group's last change its leader has deleted unreferenced objects: an hour for readers, two to find what an
 // earlier leader left, and one to spare.
 const deletionDeadline = 4 * time.Hour
@@ -341,6 +344,9 @@ func (v *verifier) checkUnreferenced(ctx context.Context, s *source) (err error)
 	var groups []uint32
 	for _, key := range keys {
 		if err := v.checked[key]; err != nil && !errors.Is(err, objstore.ErrNotFound) { // it may be gone by now
+			if v.isLeftBehind(s, key) {
+				err = fmt.Errorf("%w; %w", err, ErrUnneeded)
+			}
 			v.Damage = append(v.Damage, err)
 		}
 		if id, _ := coldobject.ParseAnyKey(key); !slices.Contains(groups, id.Group) {
@@ -374,6 +380,13 @@ func (v *verifier) checkUnreferenced(ctx context.Context, s *source) (err error)
 	return nil
 }
 
+// isLeftBehind reports whether an unreferenced object is older than its group's root. A newer one
+// may have bytes that only the nodes know of, and so may any in a store without all roots.
+func (v *verifier) isLeftBehind(s *source, key string) bool {
+	id, _ := coldobject.ParseAnyKey(key)
+	return !v.partial && !v.copies && int(id.Group) < len(s.roots) && id.Object <= newestObject(s.roots[id.Group])
+}
+
 // rootIsRecent reports whether a group's root was replaced within deletionDeadline. Each election
 // replaces the checkpoint, also of a group whose last change is long ago.
 func rootIsRecent(ctx context.Context, b objstore.Conditional, group uint32) (bool, error) {
@@ -387,12 +400,16 @@ func rootIsRecent(ctx context.Context, b objstore.Conditional, group uint32) (bo
 // mayBePending reports whether a group's leader may still reference or delete an unreferenced object. A leader writes objects before the root
 // that names them, so one that is newer than all of the root's may hold bytes that only nodes know of.
 func mayBePending(object uint64, root *manifest.Root) bool {
-	newest := uint64(0)
+	return object > newestObject(root) || time.Since(time.UnixMilli(root.Cut)) < deletionDeadline
+}
+
+// newestObject returns the greatest number of the objects with a root's tables and metadata.
+func newestObject(root *manifest.Root) (newest uint64) {
 	for _, key := range root.Keys() {
 		id, _ := coldobject.ParseAnyKey(key)
 		newest = max(newest, id.Object)
 	}
-	return object > newest || time.Since(time.UnixMilli(root.Cut)) < deletionDeadline
+	return newest
 }
 
 // Summary says in one line what is wrong, or nothing.

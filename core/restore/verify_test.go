@@ -138,6 +138,9 @@ func TestDamageIsFound(t *testing.T) {
 			if said := errors.Join(f.Damage...).Error(); !strings.Contains(said, damage.want) {
 				t.Errorf("no %s in: %s", damage.want, said)
 			}
+			if unneeded := errors.Is(errors.Join(f.Damage...), restore.ErrUnneeded); unneeded != (damage.want != key) {
+				t.Errorf("%s counts as unneeded: %v", damage.want, unneeded)
+			}
 			if err := errors.Join(s.Put(t.Context(), key, whole), s.Delete(t.Context(), "g00001/0000000000000001.cold")); err != nil {
 				t.Fatal(err)
 			}

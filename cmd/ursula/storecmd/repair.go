@@ -13,6 +13,7 @@ import (
 	"ursula/cmd/ursula/usage"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/repair"
+	"ursula/core/restore"
 	"ursula/core/stream"
 )
 
@@ -80,7 +81,11 @@ func checkObjectKeys(_ *cobra.Command, keys []string) error {
 }
 
 // adviseRepair prints the command that repairs what a verification has found.
-func adviseRepair(w io.Writer, damage []error) {
+func adviseRepair(w io.Writer, all []error) {
+	damage := slices.DeleteFunc(slices.Clone(all), func(err error) bool { return errors.Is(err, restore.ErrUnneeded) })
+	if n := len(all) - len(damage); n > 0 {
+		fmt.Fprintf(w, "nothing needs %d of the damaged objects: the nodes delete them after the grace period, or ursula ctl scrub does now\n", n)
+	}
 	if len(damage) == 0 {
 		return
 	}
@@ -123,6 +128,8 @@ func (p repairPrinter) event(e repair.Event) {
 		fmt.Fprintf(p.out, "%s %s, from %s\n", repaired, describeSpan(e), e.Source)
 	case repair.Renewed:
 		fmt.Fprintf(p.out, "%s %s, from the nodes' state\n", repaired, e.Key)
+	case repair.NotNeeded:
+		fmt.Fprintf(p.out, "not repaired: nothing needs %s; the nodes delete it after the grace period, or ursula ctl scrub does now\n", e.Key)
 	case repair.LostBytes:
 		fmt.Fprintf(p.out, "lost: %s\n", describeSpan(e))
 	case repair.LostObject:

@@ -108,6 +108,8 @@ type ObjectPage struct {
 	Origin  *search.Origin `json:"origin"`         // of the group's state
 	// RootLost is true if the group's root is missing. Finish writes a new one.
 	RootLost bool `json:"root_lost,omitempty"`
+	// Needed has those of the query's suspects that the group needs, whether or not they are intact.
+	Needed []string `json:"needed,omitempty"`
 }
 
 // Object is a cold object, an object with metadata entries, or a backup's part. After a split, several groups may list it.

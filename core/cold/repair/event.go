@@ -18,6 +18,7 @@ const (
 	Unpredicted             // a dry run cannot see the objects that this one names: Key, Backups
 	Searched                // Source, and Err if some of it could not be read
 	NotSearched             // Source, Err
+	NotNeeded               // a suspect that no group needs: Key
 )
 
 // Event is something that a run reports.

@@ -88,6 +88,9 @@ func (g *group) eachObjectPage(ctx context.Context, visit func(*ObjectPage) erro
 	for q := (Query{Group: g.id, Suspects: g.Suspects}); ; {
 		page, err := g.cluster.Objects(ctx, q)
 		if err == nil {
+			for _, key := range page.Needed {
+				g.needed.Store(key, true)
+			}
 			err = visit(&page)
 		}
 		if q.After = page.Next; err != nil || page.Next == "" {

@@ -62,6 +62,7 @@ type run struct {
 	memory  *semaphore.Weighted
 	sources *sources
 	sought  sync.Map // the keys of the objects that had no whole copy
+	needed  sync.Map // the suspects that a group needs
 	reporter
 }
 
@@ -89,11 +90,22 @@ func Run(ctx context.Context, c Cluster, o Options) (Summary, error) {
 	} else if err == nil {
 		err = r.repair(ctx, d.Groups)
 	}
+	if err == nil && !r.summary.lacks() && r.summary.Unpredicted == 0 { // a lost table hides what it needs
+		r.reportUnneeded()
+	}
 	r.sources.describe(r.report)
 	if err == nil && r.summary.lacks() {
 		err = ErrLacking
 	}
 	return r.summary, err
+}
+
+func (r *run) reportUnneeded() {
+	for _, key := range r.Suspects {
+		if _, needed := r.needed.Load(key); !needed {
+			r.report(Event{Kind: NotNeeded, Key: key})
+		}
+	}
 }
 
 func (r *run) reclaim(ctx context.Context) error {

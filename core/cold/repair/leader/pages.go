@@ -20,7 +20,7 @@ func (n *Node) Objects(ctx context.Context, q repair.Query) (repair.ObjectPage, 
 	if err != nil {
 		return repair.ObjectPage{}, err
 	}
-	page := repair.ObjectPage{Objects: []repair.Object{}, RootLost: s.rootLost}
+	page := repair.ObjectPage{Objects: []repair.Object{}, RootLost: s.rootLost, Needed: s.needed}
 	first, _ := slices.BinarySearch(s.keys, q.After)
 	keys := s.keys[first:]
 	if len(keys) > pageSize {

@@ -32,6 +32,7 @@ type survey struct {
 	term     uint64
 	keys     []string // sorted
 	lacking  map[string]repair.Object
+	needed   []string // of the suspects that the query has named
 	rootLost bool
 	expiry   *time.Timer
 }
@@ -120,6 +121,11 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 	}
 	if err := v.compare(ctx); err != nil {
 		return nil, err
+	}
+	for _, key := range suspects {
+		if _, ok := v.needed[key]; ok {
+			v.found.needed = append(v.found.needed, key)
+		}
 	}
 	v.found.keys = slices.Sorted(maps.Keys(v.found.lacking))
 	n.keep(g.ID(), v.found)
