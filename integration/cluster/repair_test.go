@@ -141,6 +141,27 @@ func TestRepairBringsAnEmptiedPrefixBack(t *testing.T) {
 	p.requireWhole()
 }
 
+func TestRepairFillsANewPrefixAfterARefusedStart(t *testing.T) {
+	harness.Parallel(t)
+	p := startPatient(t, s3server.Start(t, "--versioning-dir", t.TempDir()), Config{Alone: true, Versioned: true})
+	p.ctl("backup", "create", "b")
+	node := p.Node(1)
+	node.Terminate()
+	node.Wait(t.Context())
+	for _, key := range slices.Concat(p.keys(".cold"), p.keys(".json")) {
+		p.send(http.MethodDelete, key, nil)
+	}
+	node.RelaunchRefused()
+	node.Wait(t.Context())
+	p.requireSaid(node.Output(), "identity.json is not there.* start all nodes with another --cold, and then run the repair")
+
+	p.Store.Bucket.URL += "-new"
+	change(node, p.Store.Bucket.URL)
+	p.requireSaid(p.ctl("cold", "repair"), "^repaired: .* from the old versions of s3://", "nothing is lacking")
+	p.requireSaid(p.ctl("cold", "verify"), "^backup: b ")
+	p.requireWhole()
+}
+
 func TestRepairTakesWhatVerifyFindsFromABackup(t *testing.T) {
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t), Config{Alone: true})
@@ -157,10 +178,41 @@ func TestRepairTakesWhatVerifyFindsFromABackup(t *testing.T) {
 	if err == nil || advice == nil {
 		t.Fatal("verify advises no repair")
 	}
-	p.requireSaid(p.ctl(strings.Fields(advice[1])...), `^repaired: stream "v1/scribed/0": 60 bytes from offset 0{16}_`, "nothing is lacking")
+	out = p.ctl(strings.Fields(advice[1])...)
+	p.requireSaid(out, `^repaired: stream "v1/scribed/0": 60 bytes from offset 0{16}_`, "nothing is lacking")
+	if strings.Count(out, "nothing needs") == strings.Count(advice[1], ".cold") {
+		t.Error("the repair calls needed objects unneeded")
+	}
 	p.forget()
 	p.requireWhole()
+
+	out, err = p.try("cold", "verify")
+	p.requireSaid(out, "^damaged: .*; nothing needs this object$", "ursula ctl scrub")
+	if err == nil || strings.Contains(out, "cold repair") {
+		t.Errorf("want verify to fail for the objects left behind, and to advise no repair: %v", err)
+	}
+	p.requireSaid(p.ctl(strings.Fields(advice[1])...), "^not repaired: nothing needs g0.*ursula ctl scrub")
 	_, _ = p.try("scrub") // removes the damaged objects
+	p.ctl("cold", "verify")
+}
+
+func TestRepairNamesAllDamagedRoots(t *testing.T) {
+	harness.Parallel(t)
+	p := startPatient(t, s3server.Start(t), Config{Alone: true})
+	p.ctl("backup", "create", "b")
+	roots := p.keys("/root.json")
+	for _, key := range roots {
+		p.send(http.MethodPut, key, []byte("{"))
+	}
+	out, err := p.try("cold", "repair")
+	p.requireSaid(out, "g00000/root.json.*delete that object", "g00001/root.json.*delete that object")
+	if err == nil {
+		t.Error("the repair replaces a damaged root")
+	}
+	for _, key := range roots {
+		p.send(http.MethodDelete, key, nil)
+	}
+	p.requireSaid(p.ctl("cold", "repair"), "nothing is lacking")
 	p.ctl("cold", "verify")
 }
 
