@@ -113,8 +113,15 @@ type objects struct {
 	unlisted []error                     // why places could not be listed
 
 	namesakes map[string]bool // keys under which the store has an object of another history
-	others    []search.Place  // the survivors' stores
-	search    *search.Search  // see searcher
+	others    []survivorStore
+	search    *search.Search // see searcher
+}
+
+// survivorStore is a store that a survivor has used.
+type survivorStore struct {
+	search.Place
+	sizes     map[coldobject.ID]int64 // of the objects with reusable keys
+	namesakes map[string]bool         // like objects.namesakes
 }
 
 func newObjects() *objects {
@@ -149,15 +156,22 @@ func (o *objects) places(key string) (places []objstore.Store) {
 	return append(places, o.local[key]...)
 }
 
-// addAll notes the objects that a survivor has. A place that fails matters only if objects are missing: see listLosses.
-func (o *objects) addAll(ctx context.Context, s Survivor) {
-	for _, place := range s.Objects {
-		o.others = append(o.others, search.Place{Name: "a store that " + s.Dir + " has used", Store: place, Own: true})
+// addObjects notes the objects that a survivor has. A place that fails matters only if objects are missing: see listLosses.
+func (o *objects) addObjects(ctx context.Context, dir string, places []objstore.Store) {
+	for _, place := range places {
+		other := survivorStore{sizes: make(map[coldobject.ID]int64), namesakes: make(map[string]bool)}
+		other.Place = search.Place{
+			Name: "a store that " + dir + " has used", Store: place, Own: true, Namesake: func(key string) bool { return other.namesakes[key] },
+		}
+		o.others = append(o.others, other)
 		for object, err := range place.List(ctx, "g") {
 			if err != nil {
 				o.others = o.others[:len(o.others)-1]
-				o.unlisted = append(o.unlisted, fmt.Errorf("the cold objects in a store that %s has used: %w", s.Dir, err))
+				o.unlisted = append(o.unlisted, fmt.Errorf("the cold objects in a store that %s has used: %w", dir, err))
 				break
+			}
+			if id, ok := coldobject.ParseKey(object.Key); ok && search.ReusableKey(id) {
+				other.sizes[id] = object.Size
 			}
 			o.local[object.Key] = append(o.local[object.Key], place)
 		}

@@ -54,9 +54,13 @@ func (o *objects) searcher() *search.Search {
 	if o.search == nil {
 		var places []search.Place
 		if o.store != nil {
-			places = append(places, search.Place{Name: "the store", Store: unwatched(o.store), Own: true})
+			isNamesake := func(key string) bool { return o.namesakes[key] }
+			places = append(places, search.Place{Name: "the store", Store: unwatched(o.store), Own: true, Namesake: isNamesake})
 		}
-		o.search = search.New(append(places, o.others...)...)
+		for _, other := range o.others {
+			places = append(places, other.Place)
+		}
+		o.search = search.New(places...)
 	}
 	return o.search
 }
@@ -72,11 +76,16 @@ func unwatched(s objstore.Store) objstore.Store {
 	return s
 }
 
-// dropNamesakes forgets the store's objects that are from another history than the replica which refers to their keys.
+// dropNamesakes forgets the objects that are from another history than the replica which refers to their keys.
 func (p *Plan) dropNamesakes(ctx context.Context, g uint32, r *replica) error {
 	history := search.NewOrigin(p.store.id, g, r.lineage, nil)
-	for _, object := range r.Machine.Objects() {
+	state := r.Machine.Freeze()
+	defer state.Release()
+	for _, object := range state.Objects() {
 		id := coldobject.Of(g, object)
+		if err := p.objects.dropOtherSizes(ctx, id, state.ObjectSize(object)); err != nil {
+			return err
+		}
 		if _, ok := p.objects.stored[id]; !ok {
 			continue
 		}
@@ -88,6 +97,35 @@ func (p *Plan) dropNamesakes(ctx context.Context, g uint32, r *replica) error {
 		}
 	}
 	return nil
+}
+
+// dropOtherSizes forgets the objects under a reusable key that have another size than a state knows, if it knows one. Those
+// without an intact index stay, since they may be truncated copies.
+func (o *objects) dropOtherSizes(ctx context.Context, id coldobject.ID, size int64) error {
+	if size == 0 || !search.ReusableKey(id) {
+		return nil
+	}
+	key := id.Key()
+	check := func(store objstore.Store, stored int64, namesakes map[string]bool) error {
+		if stored == 0 || stored == size {
+			return nil
+		}
+		_, err := coldobject.ReadIndex(ctx, objstore.Source{Store: unwatched(store), Key: key}, id, stored)
+		if err == nil {
+			namesakes[key] = true
+		} else if !isDamage(err) {
+			return fmt.Errorf("read %s: %w", key, err)
+		}
+		return nil
+	}
+	for _, other := range o.others {
+		if err := check(other.Store, other.sizes[id], other.namesakes); err != nil {
+			return err
+		} else if other.namesakes[key] {
+			o.local[key] = slices.DeleteFunc(o.local[key], func(s objstore.Store) bool { return s == other.Store })
+		}
+	}
+	return check(o.store, o.stored[id], o.namesakes)
 }
 
 // findLost searches other objects for the bytes in lost and damaged ones, and visits those that can take their place.

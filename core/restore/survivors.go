@@ -40,7 +40,7 @@ func (p *Plan) chooseReplicas(ctx context.Context, c *choice) error {
 	newest, terms := make(map[uint32]origin), make(map[uint32]uint64)
 	c.survived = make(map[uint32]bool)
 	for _, d := range disks {
-		p.objects.addAll(ctx, d.Survivor)
+		p.objects.addObjects(ctx, d.Dir, d.Survivor.Objects)
 		p.damage = append(p.damage, d.damage...)
 		maps.Copy(p.truncated, d.truncated)
 		for g, r := range d.replicas {

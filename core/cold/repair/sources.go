@@ -134,7 +134,7 @@ func (s *sources) finder() *finder {
 		f.sources = append(f.sources, each)
 		for i, store := range each.Stores {
 			w := watched{store, each, i}
-			f.places = append(f.places, search.Place{Name: each.Name, Store: w, Own: each.Own, Namesake: w.isNamesake})
+			f.places = append(f.places, search.Place{Name: each.Name, Store: w, Own: each.Own, Mixed: each.Versions, Namesake: w.isNamesake})
 		}
 	}
 	f.Search, s.current = search.New(f.places...), f

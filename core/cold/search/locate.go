@@ -102,7 +102,7 @@ func (t *target) claimsOf(w *witness, byObject map[coldobject.ID][]*stored, with
 		for _, s := range byObject[x.object] {
 			c := claim{x.clip(within).clip(s.interval()), s, proof}
 			switch {
-			case c.empty() || !s.matches(x) || s.place.otherLeader(t.Origin, s.id):
+			case c.empty() || !s.matches(x) || s.contested || s.place.otherLeader(t.Origin, s.id):
 			case s.place == w.place:
 				claims = append(claims, c)
 			case s.place.sameObject(t.Origin, s.id) && (w.place == nil || w.ours && t.Origin.leader(leadershipOf(s.id)) != ""):

@@ -28,8 +28,9 @@ type objectKey struct {
 // stored is a range of a wanted incarnation in an object. Nothing says yet which history it is of.
 type stored struct {
 	objectKey
-	entry   coldobject.Entry
-	payload uint64 // of the object, in bytes
+	entry     coldobject.Entry
+	payload   uint64 // of the object, in bytes
+	contested bool   // see survey.contested
 }
 
 func (s *stored) interval() interval { return interval{s.entry.From, s.entry.To} }
@@ -56,16 +57,24 @@ func (q *query) readIndex(ctx context.Context, key objectKey) (ranges []*stored,
 	} else if err != nil {
 		return nil, key.place.wrap(err)
 	}
-	var payload uint64
-	for _, e := range index.Entries() {
-		payload = max(payload, e.Offset+e.To-e.From)
-	}
+	payload := payloadOf(index.Entries())
 	for _, e := range index.Entries() {
 		if q.target(e.Name, e.ID) != nil {
-			ranges = append(ranges, &stored{key, e.After(e.From), payload})
+			contested, err := key.place.contested(ctx, key.id, key.id.Key())
+			if err != nil {
+				return nil, err
+			}
+			ranges = append(ranges, &stored{key, e.After(e.From), payload, contested})
 		}
 	}
 	return ranges, nil
+}
+
+func payloadOf(entries []coldobject.Entry) (size uint64) {
+	for _, e := range entries {
+		size = max(size, e.Offset+e.To-e.From)
+	}
+	return size
 }
 
 // chunk is adjacent blocks of an object. A damaged one is nil.
@@ -95,7 +104,8 @@ func (c *chunks) read(ctx context.Context, s *stored, at interval) ([]byte, erro
 			if blocks, ok := c.cache.Get(key); ok {
 				return blocks, nil
 			}
-			blocks, err := readBlocks(ctx, key.objectKey, key.offset, min(key.offset+chunkSize, s.payload))
+			source := objstore.Source{Store: s.place.Store, Key: s.id.Key()}
+			blocks, err := readBlocks(ctx, s.place.reader, source, s.id, key.offset, min(key.offset+chunkSize, s.payload))
 			if err == nil {
 				c.cache.Add(key, blocks)
 			}
@@ -113,10 +123,9 @@ func (c *chunks) read(ctx context.Context, s *stored, at interval) ([]byte, erro
 }
 
 // readBlocks reads the blocks with the bytes [from, to) of a payload. After damage it reads each half by itself.
-func readBlocks(ctx context.Context, key objectKey, from, to uint64) (chunk, error) {
+func readBlocks(ctx context.Context, r *coldobject.Reader, source objstore.Source, id coldobject.ID, from, to uint64) (chunk, error) {
 	n := (to - from + coldobject.BlockSize - 1) / coldobject.BlockSize
-	source := objstore.Source{Store: key.place.Store, Key: key.id.Key()}
-	parts, err := key.place.reader.Read(ctx, source, key.id, from, to-from, make([]byte, coldobject.Space(from, to-from)))
+	parts, err := r.Read(ctx, source, id, from, to-from, make([]byte, coldobject.Space(from, to-from)))
 	switch {
 	case err == nil:
 		return slices.Collect(slices.Chunk(slices.Concat(parts...), coldobject.BlockSize)), nil
@@ -126,10 +135,10 @@ func readBlocks(ctx context.Context, key objectKey, from, to uint64) (chunk, err
 		return chunk{nil}, nil
 	}
 	middle := from + n/2*coldobject.BlockSize
-	first, err := readBlocks(ctx, key, from, middle)
+	first, err := readBlocks(ctx, r, source, id, from, middle)
 	if err != nil {
 		return nil, err
 	}
-	second, err := readBlocks(ctx, key, middle, to)
+	second, err := readBlocks(ctx, r, source, id, middle, to)
 	return append(first, second...), err
 }

@@ -33,7 +33,7 @@ func New(places ...Place) *Search {
 }
 
 func (s *Search) survey(ctx context.Context, place int) (*survey, error) {
-	return s.surveys[place].get(ctx, func() (*survey, error) { return takeSurvey(ctx, place, s.places[place]) })
+	return s.surveys[place].get(ctx, func() (*survey, error) { return takeSurvey(ctx, place, s.places) })
 }
 
 // SameObject reports whether the object under a key in a place, by its index in the list, is the one that a state of the
@@ -44,7 +44,11 @@ func (s *Search) SameObject(ctx context.Context, place int, origin *Origin, key 
 		return false, nil
 	}
 	found, err := s.survey(ctx, place)
-	return err == nil && found.sameObject(origin, id), err
+	if err != nil || !found.sameObject(origin, id) {
+		return false, err
+	}
+	contested, err := found.contested(ctx, id, key)
+	return err == nil && !contested, err
 }
 
 // Find calls visit once for each want, in their order and one call at a time, with the parts that it has found: ascending,

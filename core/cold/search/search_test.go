@@ -278,3 +278,33 @@ func TestAWantSurvivesJSON(t *testing.T) {
 		t.Errorf("%+v became %+v", want, got)
 	}
 }
+
+// Release 0.6 has written a key before and after a rollback. The trim leaves the digest without the first bytes.
+func TestAKeyWithSeveralContentsProvesNothing(t *testing.T) {
+	history := func(last string) *history {
+		h := begin(t, "ours", "leader", counted).add(name, a).flush()
+		return h.add(name, last).trim(100).backUp()
+	}
+	h, key := history(b), coldobject.ID{Object: counted + 1}.Key()
+	first := coldobject.ID{Object: counted}.Key()
+	good, _, err := h.store.Read(t.Context(), key, 1<<20)
+	must(t, err)
+	other, _, err := history(x).store.Read(t.Context(), key, 1<<20)
+	must(t, err)
+	version := func(content []byte, withBackup bool) search.Place {
+		p := h.copy(func(k string) bool { return withBackup && k != first })
+		must(t, p.Store.Put(t.Context(), key, content))
+		p.Own, p.Mixed = true, true
+		return p
+	}
+	for withBackup, proven := range map[bool]string{false: "100-200 key", true: "100-200 lineage"} {
+		h.expect(name, proven, version(good, withBackup))
+		h.expect(name, proven, version(good, withBackup), version(good, false), version(good[:50], false), version(nil, false))
+		places := []search.Place{version(other, withBackup), version(good, false)}
+		h.expect(name, "", places...)
+		if same, err := search.New(places...).SameObject(t.Context(), 0, h.wants(name)[0].Origin, key); same || err != nil {
+			t.Errorf("SameObject = %v, %v", same, err)
+		}
+	}
+	h.expect(name, "100-200 digest", version(other, false), version(good, false), h.copy(func(k string) bool { return k == first }))
+}

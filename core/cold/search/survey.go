@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"ursula/core/cold"
 	"ursula/core/cold/coldobject"
@@ -26,6 +27,8 @@ type survey struct {
 	checkpoints []*checkpoint
 	leaders     map[leadership][]string // the IDs of the spans that its checkpoints name
 	reader      *coldobject.Reader
+	rivals      []objstore.Store // if it is Mixed: the other places that may have an object of the state
+	contests    sync.Map         // see contested
 }
 
 // listed is an object with its stored size.
@@ -44,8 +47,14 @@ func isAbsence(err error) bool {
 }
 
 // takeSurvey lists a place, and reads its identity, roots and backups.
-func takeSurvey(ctx context.Context, number int, place Place) (*survey, error) {
+func takeSurvey(ctx context.Context, number int, places []Place) (*survey, error) {
+	place := places[number]
 	s := &survey{Place: place, number: number, leaders: make(map[leadership][]string), reader: coldobject.NewReader()}
+	for i, other := range places {
+		if place.Mixed && i != number && (other.Own || other.Name == place.Name) {
+			s.rivals = append(s.rivals, other.Store)
+		}
+	}
 	documents, err := s.list(ctx)
 	if err == nil {
 		err = inOrder(ctx, len(documents), func(i int) int64 { return documents[i].Size },
@@ -113,6 +122,10 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
 	if len(root.Lineage) > 0 || root.Applied == 0 {
 		return nil
+	}
+	id := coldobject.ID{Group: root.Group, Object: root.Metadata}
+	if contested, err := s.contested(ctx, id, id.PrivateKey()); contested || err != nil {
+		return err
 	}
 	metadata, err := cold.ReadMetadata(ctx, s.Store, root)
 	if isAbsence(err) {

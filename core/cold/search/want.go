@@ -65,6 +65,9 @@ type Place struct {
 	// Own says that the cluster itself has used the store: it is its current or a former store, their old versions, or a
 	// node's directory. Such a place needs no identity.
 	Own bool
+	// Mixed says that the objects are from different times, as old versions are, so that its checkpoints may mean others.
+	// The places with the other versions of its keys have the same Name.
+	Mixed bool
 	// Namesake, if set, reports whether the caller has found that the object under a key is not the one that the state means.
 	Namesake func(key string) bool
 }

@@ -101,6 +101,11 @@ func (q *query) readEntries(ctx context.Context, s *survey, b *tableBlock) (entr
 			return nil, err
 		}
 	}
+	if id := (coldobject.ID{Group: b.group, Object: b.block.Object}); len(entries) > 0 {
+		if contested, err := s.contested(ctx, id, id.Key()); contested || err != nil {
+			return nil, err
+		}
+	}
 	return entries, nil
 }
 
