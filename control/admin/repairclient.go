@@ -18,7 +18,7 @@ import (
 )
 
 // Repair returns the cluster as a repair uses it. Its requests have no time limit but that of their context.
-func (c *Client) Repair() repair.Cluster { return repairClient{c.patient()} }
+func (c *Client) Repair() repair.Cluster { return repairClient{client: c.patient()} }
 
 // memberIdle is how long an unused connection to a member stays open.
 const memberIdle = 5 * time.Second
@@ -38,12 +38,15 @@ func RepairMembers(dial func(ctx context.Context, member string) (net.Conn, erro
 	}}
 	return func(member string) RepairMember {
 		address := &url.URL{Scheme: "http", Host: hex.EncodeToString([]byte(member)), Path: "/"} // an id need not be a host name
-		return repairClient{&Client{addresses: []*url.URL{address}, secret: secret(), http: shared, answered: new(atomic.Int32)}}
+		return repairClient{&Client{addresses: []*url.URL{address}, secret: secret(), http: shared, answered: new(atomic.Int32)}, member}
 	}
 }
 
 // repairClient implements RepairMember over HTTP. An admin port serves only the methods of repair.Cluster.
-type repairClient struct{ client *Client }
+type repairClient struct {
+	client *Client
+	member string // "" for admin ports
+}
 
 func (c repairClient) step(ctx context.Context, name string, request, answer any) error {
 	encoded, err := json.Marshal(request)
@@ -56,8 +59,10 @@ func (c repairClient) step(ctx context.Context, name string, request, answer any
 // send restores the errors of package repair from their problems.
 func (c repairClient) send(ctx context.Context, name string, query url.Values, body []byte, answer any) error {
 	err := c.client.callEncoded(ctx, http.MethodPost, query.Encode(), body, answer, "v1", "repair", name)
-	p := new(Problem)
+	p, failed := new(Problem), new(url.Error)
 	switch {
+	case c.member != "" && errors.As(err, &failed): // its URL is made up
+		return fmt.Errorf("member %s: %w", c.member, failed.Err)
 	case errors.Is(err, ErrUnavailable) || !errors.As(err, &p):
 		return err
 	case p.Code == codeNoObject:
