@@ -1,8 +1,10 @@
 package ctlcmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -236,10 +238,14 @@ reads the store itself, needs no node, and also checks that every object that a 
 // newCold adds the commands that need a node to those that read a store directly.
 func newCold(c *connection) *cobra.Command {
 	group := storecmd.NewCold()
-	group.AddCommand(newListFormer(c), newPurgeFormer(c), storecmd.NewRepair(func() (repair.Cluster, error) {
+	group.AddCommand(newListFormer(c), newPurgeFormer(c), storecmd.NewRepair(func(ctx context.Context) (repair.Cluster, error) {
 		client, err := c.open()
 		if err != nil {
 			return nil, err
+		}
+		// A repair waits for nodes that restart, but not for a wrong address.
+		if _, err := client.Status(ctx); errors.Is(err, admin.ErrUnreachable) {
+			return nil, cmp.Or(ctx.Err(), err)
 		}
 		return client.Repair(), nil
 	}))

@@ -24,8 +24,9 @@ func hasFile(dir, name string) bool {
 	return err == nil
 }
 
-// verifiedStore returns the store that `cold verify` reads. A data directory stands for the store that its node uses, and no
-// store at all for the data directory that `ursula serve` would use here. local says that the result is inside it.
+// verifiedStore returns the store that `cold verify` or `cold repair` reads. A data directory stands for the store that its node
+// uses, and no store at all for the data directory that `ursula serve` would use here.
+// local says that the result is inside it.
 func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Description, local bool, err error) {
 	dir, isDir := strings.CutPrefix(from, "dir:")
 	switch {

@@ -1,6 +1,7 @@
 package storecmd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -18,7 +19,7 @@ import (
 )
 
 // NewRepair returns `cold repair`. connect returns the cluster that the command line names.
-func NewRepair(connect func() (repair.Cluster, error)) *cobra.Command {
+func NewRepair(connect func(context.Context) (repair.Cluster, error)) *cobra.Command {
 	var from []string
 	var dryRun bool
 	cmd := &cobra.Command{
@@ -42,14 +43,14 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 		list := new(sourceList)
 		defer list.close()
 		for _, url := range from {
-			d, err := storeOf(cmd, "from", url)
+			d, _, err := verifiedStore(cmd, url)
 			if err != nil {
 				return err
 			}
 			list.from = append(list.from, d)
 		}
 		list.region = cmd.Flags().Lookup("s3-region").Value.String()
-		if list.cluster, err = connect(); err != nil {
+		if list.cluster, err = connect(cmd.Context()); err != nil {
 			return err
 		}
 		p := repairPrinter{out: cmd.OutOrStdout(), notes: cmd.ErrOrStderr(), dryRun: dryRun}
@@ -60,9 +61,12 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 		})
 		summary, err := repair.Run(cmd.Context(), list.cluster, repair.Options{Open: list.open, Suspects: keys, DryRun: dryRun, Report: p.event, Progress: &progress})
 		stop()
+		if err != nil && cmd.Context().Err() != nil {
+			err = errors.New("interrupted; repeat the command to continue")
+		}
 		return p.end(summary, err)
 	}
-	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH; may be repeated")
+	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH of a store or data directory; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read the copies and predict the result, but change nothing")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
@@ -147,6 +151,10 @@ func (p repairPrinter) event(e repair.Event) {
 		}
 	case repair.NotSearched:
 		fmt.Fprintf(p.out, "not searched: %s: %v\n", e.Source, e.Err)
+	case repair.Empty:
+		fmt.Fprintf(p.out, "empty: %s\n", e.Source)
+	case repair.Unproven:
+		fmt.Fprintf(p.out, "unproven: %s has bytes at lost positions, but they may be from another history\n", e.Source)
 	case repair.Rejected:
 		fmt.Fprintf(p.notes, "not used: %s in %s: %v\n", e.Key, e.Source, e.Err)
 	case repair.Waiting:

@@ -19,6 +19,8 @@ const (
 	Searched                // Source, and Err if some of it could not be read
 	NotSearched             // Source, Err
 	NotNeeded               // a suspect that no group needs: Key
+	Empty                   // in place of Searched, for a source that the cluster has not used: Source
+	Unproven                // a source has bytes at the positions of lost ones, but no proof: Source
 )
 
 // Event is something that a run reports.

@@ -93,7 +93,7 @@ func Run(ctx context.Context, c Cluster, o Options) (Summary, error) {
 	if err == nil && !r.summary.lacks() && r.summary.Unpredicted == 0 { // a lost table hides what it needs
 		r.reportUnneeded()
 	}
-	r.sources.describe(r.report)
+	r.sources.describe(r.report, r.summary.LostBytes > 0)
 	if err == nil && r.summary.lacks() {
 		err = ErrLacking
 	}

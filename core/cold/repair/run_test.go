@@ -387,3 +387,13 @@ func TestALossDuringTheRunIsSearchedFor(t *testing.T) {
 		}
 	})
 }
+
+func TestTheReportTellsEmptySourcesFromThoseWithoutProof(t *testing.T) {
+	inBubble(t, 1, func(t *testing.T, c *cluster) {
+		r := c.run(false, own("damaged", c.copies(1)), repair.Source{Name: "unknown", Stores: []objstore.Store{c.copies(-1)}},
+			repair.Source{Name: "mistyped", Stores: []objstore.Store{newCluster(t, 0).copies(-1)}})
+		if got := fmt.Sprint(r.of(repair.Searched), r.of(repair.Unproven), r.of(repair.Empty)); got != "[damaged unknown] [unknown] [mistyped]" {
+			t.Errorf("searched, unproven and empty: %s", got)
+		}
+	})
+}

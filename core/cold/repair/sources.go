@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"ursula/core/base/iolock"
 	"ursula/core/cold/coldobject"
@@ -48,6 +49,8 @@ type source struct {
 	Source
 	progress  *Progress
 	namesakes sync.Map // of storedKey: the copies that contradict what the cluster knows of their keys
+	empty     bool
+	unproven  atomic.Bool // see search.Place
 
 	mu       sync.Mutex
 	failure  error // the first one, or the one for which it was given up
@@ -90,6 +93,12 @@ func (s *sources) open(ctx context.Context) {
 	s.opened = true
 	for _, given := range s.options.Open(ctx, s.cluster) {
 		each := &source{Source: given, progress: s.options.Progress, failure: given.Err, givenUp: given.Err != nil}
+		each.empty = !given.Own && given.Err == nil && !slices.ContainsFunc(given.Stores, func(store objstore.Store) bool {
+			for range store.List(ctx, "") {
+				return true // the search reports an error
+			}
+			return false
+		})
 		each.vet(ctx, s.cluster.Identity)
 		s.all = append(s.all, each)
 	}
@@ -134,7 +143,10 @@ func (s *sources) finder() *finder {
 		f.sources = append(f.sources, each)
 		for i, store := range each.Stores {
 			w := watched{store, each, i}
-			f.places = append(f.places, search.Place{Name: each.Name, Store: w, Own: each.Own, Mixed: each.Versions, Namesake: w.isNamesake})
+			f.places = append(f.places, search.Place{
+				Name: each.Name, Store: w, Own: each.Own, Mixed: each.Versions, Namesake: w.isNamesake,
+				Unproven: func() { each.unproven.Store(true) },
+			})
 		}
 	}
 	f.Search, s.current = search.New(f.places...), f
@@ -144,13 +156,18 @@ func (s *sources) finder() *finder {
 func (f *finder) outdated() bool { return slices.ContainsFunc(f.sources, (*source).isGivenUp) }
 
 // describe reports each source, after all work has ended.
-func (s *sources) describe(report func(Event)) {
+func (s *sources) describe(report func(Event), bytesLost bool) {
 	for _, each := range s.all {
 		e := Event{Kind: Searched, Source: each.Name, Err: each.failure}
 		if each.givenUp {
 			e.Kind = NotSearched
+		} else if each.empty && e.Err == nil {
+			e.Kind = Empty
 		}
 		report(e)
+		if bytesLost && each.unproven.Load() {
+			report(Event{Kind: Unproven, Source: each.Name})
+		}
 	}
 	if s.opened {
 		for _, node := range s.cluster.Unreachable {

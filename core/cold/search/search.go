@@ -183,7 +183,24 @@ func (q *query) find(ctx context.Context, w *Want) ([]Found, error) {
 	if err == nil && !first.refuted && !second.refuted {
 		err = r.take(ctx, byTerm, ByTerm)
 	}
+	if err == nil {
+		proven := slices.Concat(first.claims, second.claims)
+		if !first.refuted && !second.refuted {
+			proven = slices.Concat(proven, t.claims, byTerm)
+		}
+		r.noteUnproven(all, proven)
+	}
 	return r.sorted(), err
+}
+
+// noteUnproven tells the places that have missing bytes without a proof. Missing bytes with one are in damaged blocks.
+func (r *result) noteUnproven(ranges []*stored, proven []claim) {
+	for _, s := range ranges {
+		if s.place.Unproven != nil && r.missing.overlaps(s.interval()) &&
+			!slices.ContainsFunc(proven, func(c claim) bool { return c.in == s && r.missing.overlaps(c.interval) }) {
+			s.place.Unproven()
+		}
+	}
 }
 
 // result collects the parts of one want.

@@ -70,6 +70,8 @@ type Place struct {
 	Mixed bool
 	// Namesake, if set, reports whether the caller has found that the object under a key is not the one that the state means.
 	Namesake func(key string) bool
+	// Unproven, if set, is called when a want stays incomplete although the place has bytes at its positions, for lack of a proof.
+	Unproven func()
 }
 
 // Proof says why found bytes are the wanted ones.
