@@ -23,6 +23,7 @@
 //	POST   /v1/repair/put?group=0&key=...      the object's bytes; returns {"outcomes": ["stored"]}
 //	POST   /v1/repair/salvage                  {"group": 0, "key": "..."}; returns {"bytes": 9}
 //	POST   /v1/repair/replace                  {"group": 0, "with": [repair.Replacement]}; returns {"outcomes": [...]}
+//	POST   /v1/repair/check
 //	POST   /v1/repair/finish
 //
 // Changes of backups are answered with 202, too. NewBackups serves them, also on a standalone

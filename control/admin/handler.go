@@ -53,7 +53,9 @@ type Options struct {
 	Digest func(ctx context.Context, group uint32, from uint64, timeout time.Duration) (Digest, error)
 	// Damage returns the cluster's list of damage (see audit.List). It may be nil.
 	Damage func(ctx context.Context) ([]cold.DamageNote, error)
-	Log    *slog.Logger // for server errors; nil discards
+	// CheckSizes has the members heal their copies of a wrong size, and returns those that remain. It may be nil.
+	CheckSizes func(ctx context.Context) ([]repair.Checked, error)
+	Log        *slog.Logger // for server errors; nil discards
 }
 
 type handler struct {

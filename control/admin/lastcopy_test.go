@@ -11,18 +11,23 @@ import (
 	"ursula/control/admin/admintest"
 	"ursula/control/membership"
 	"ursula/core/cold"
+	"ursula/core/cold/repair"
 )
 
 func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 	for name, c := range map[string]struct {
 		damaged              string // the members whose copies are
+		short, absent        string // those whose copies have a wrong size, or are missing
 		down, accept, refuse bool
 	}{
 		"the last copy":       {damaged: "1 2 3", refuse: true},
 		"with consent":        {damaged: "1 2 3", accept: true},
 		"the member is dead":  {damaged: "1 2 3", down: true},
 		"another good copy":   {damaged: "1 2"},
-		"no good copy at all": {damaged: "1 2 3 4"},
+		"no good copy at all": {damaged: "1 2 3 4", refuse: true},
+		"nothing to give":     {damaged: "1 2 3", absent: "4"},
+		"wrong sizes":         {damaged: "1", short: "2 3", refuse: true},
+		"one right size":      {short: "1 2"},
 	} {
 		for _, replace := range []bool{false, true} {
 			cluster := admintest.New(4, 2)
@@ -33,7 +38,16 @@ func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 					for id := range strings.FieldsSeq(c.damaged) {
 						notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: "k", Index: true}, Member: id})
 					}
+					for id := range strings.FieldsSeq(c.absent) {
+						notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: "k"}, Member: id})
+					}
 					return notes, nil
+				},
+				CheckSizes: func(context.Context) (members []repair.Checked, _ error) {
+					for id := range strings.FieldsSeq(c.short) {
+						members = append(members, repair.Checked{Node: id, Done: true, Unhealed: []string{"k"}})
+					}
+					return members, nil
 				},
 			}))
 			var err error

@@ -46,6 +46,9 @@ type (
 	outcomes struct {
 		Outcomes []repair.Outcome `json:"outcomes"`
 	}
+	checkedMembers struct {
+		Members []repair.Checked `json:"members"`
+	}
 	salvaged struct {
 		Bytes int64 `json:"bytes"`
 	}
@@ -98,6 +101,10 @@ func repairRoutes(c repair.Cluster) []route {
 	uploads := make(chan struct{}, maxRepairUploads)
 	return []route{
 		repairStep("describe", 0, func(ctx context.Context, _ any) (any, error) { return c.Describe(ctx) }),
+		repairStep("check", maxBody, func(ctx context.Context, q repair.Check) (any, error) {
+			members, err := c.Check(ctx, q)
+			return checkedMembers{members}, err
+		}),
 		repairStep("reclaim", 0, func(ctx context.Context, _ any) (any, error) { return nil, c.Reclaim(ctx) }),
 		repairStep("finish", 0, func(ctx context.Context, _ any) (any, error) { return nil, c.Finish(ctx) }),
 		repairStep("objects", maxBody, func(ctx context.Context, q repair.Query) (any, error) { return c.Objects(ctx, q) }),

@@ -92,6 +92,13 @@ func (c repairClient) Describe(ctx context.Context) (d repair.Description, err e
 	return d, err
 }
 
+// Check implements repair.Cluster.
+func (c repairClient) Check(ctx context.Context, q repair.Check) ([]repair.Checked, error) {
+	var answer checkedMembers
+	err := c.step(ctx, "check", q, &answer)
+	return answer.Members, err
+}
+
 // Reclaim implements repair.Cluster.
 func (c repairClient) Reclaim(ctx context.Context) error { return c.step(ctx, "reclaim", nil, nil) }
 

@@ -47,6 +47,19 @@ func (m *Member) Describe(ctx context.Context) (repair.Description, error) {
 	return d, err
 }
 
+// Check implements repair.Cluster. It checks this node's copies only.
+func (m *Member) Check(ctx context.Context, c repair.Check) ([]repair.Checked, error) {
+	if len(c.Run) > repair.MaxRun {
+		return nil, fmt.Errorf("%w: the name of a check has at most %d bytes", repair.ErrRefused, repair.MaxRun)
+	}
+	checked := m.stores.CheckCopies(ctx, c)
+	if checked == nil {
+		return nil, nil
+	}
+	checked.Node = m.id
+	return []repair.Checked{*checked}, nil
+}
+
 // Read implements repair.Cluster.
 func (m *Member) Read(ctx context.Context, r repair.Read) (part repair.Part, err error) {
 	if r.Copy == nil {

@@ -144,6 +144,32 @@ func (r *Router) Describe(ctx context.Context) (repair.Description, error) {
 	return d, nil
 }
 
+// Check implements repair.Cluster.
+func (r *Router) Check(ctx context.Context, c repair.Check) ([]repair.Checked, error) {
+	if err := r.supported(); err != nil {
+		return nil, err
+	}
+	shared := r.self.stores.Location().Shared()
+	others := slices.DeleteFunc(r.others(), func(m placement.MemberStatus) bool { return m.Cold.Store != "" || shared && !m.Reachable })
+	theirs := make([][]repair.Checked, len(others))
+	var silent []string
+	var asked sync.WaitGroup
+	asked.Go(func() {
+		silent = r.askAll(ctx, others, memberTimeout, func(ctx context.Context, i int, m admin.RepairMember) (err error) {
+			theirs[i], err = m.Check(ctx, c)
+			return err
+		})
+	})
+	all, err := r.self.Check(ctx, c)
+	asked.Wait()
+	all = append(all, slices.Concat(theirs...)...)
+	for _, id := range silent {
+		all = append(all, repair.Checked{Node: id, Silent: true})
+	}
+	slices.SortFunc(all, func(a, b repair.Checked) int { return cmp.Compare(a.Node, b.Node) })
+	return all, err
+}
+
 // Reclaim implements repair.Cluster.
 func (r *Router) Reclaim(ctx context.Context) error {
 	_, err := atLeader(r, 0, func(m admin.RepairMember) (any, error) { return nil, m.Reclaim(ctx) })

@@ -43,6 +43,9 @@ type Node struct {
 	Lineage func(ctx context.Context, group uint32) (manifest.Lineage, error)
 	// KeepsBackup is backup.Manager.Keeps. It is required if the store has a manifest.
 	KeepsBackup func(ctx context.Context, group uint32, id manifest.BackupID) (bool, error)
+	// Needs reports whether a replica refers to an object. Size returns its size as it was written, or 0 if that is unknown.
+	Needs func(key string) bool
+	Size  func(key string) int64
 	// Damage returns the cluster's list of damage. It may be nil.
 	Damage func(ctx context.Context) ([]cold.DamageNote, error)
 }

@@ -134,9 +134,12 @@ func (p *Peers) withPeerReads(local objstore.Store) objstore.Store {
 
 func (p *Peers) start(ctx context.Context, n Node) {
 	p.node = n
+	if p.location.Shared() {
+		n.Size = nil // a repair looks after the objects in a shared store
+	}
 	mirror := peerstore.NewMirror(peerstore.MirrorOptions{
 		Local: p.own, Remote: p.client, Peers: p.Holders, Catalog: mirrorCatalog{n.Catalog, p}, CatchUp: n.CatchUp, Logger: p.log,
-		Pushed: func() bool { return !p.joining() }, Fetches: p.stores.options.Receivers / 2, Lost: p.stores.Auditor.NotFound,
+		Pushed: func() bool { return !p.joining() }, Fetches: p.stores.options.Receivers / 2, Lost: p.stores.Auditor.NotFound, Size: n.Size,
 	})
 	p.mirror.Store(mirror)
 	p.running.Go(func() { mirror.Run(ctx) })

@@ -422,6 +422,26 @@ func (c Catalog) Named(prefix string) (keys []string) {
 	return keys
 }
 
+// Needs reports whether a local replica refers to an object.
+func (c Catalog) Needs(key string) (needed bool) {
+	id, ok := coldobject.ParseKey(key)
+	for _, g := range c.Groups.All() {
+		if ok && !needed && g.ID >= id.Group {
+			g.View(func(m *stream.Machine) { needed = m.Refers(id.In(g.ID)) })
+		}
+	}
+	return needed
+}
+
+// Size returns the size of an object as it was written, or 0 if its owner's replica does not know it.
+func (c Catalog) Size(key string) (size int64) {
+	id, ok := coldobject.ParseKey(key)
+	if g := c.Groups.Get(id.Group); ok && g != nil {
+		g.View(func(m *stream.Machine) { size = m.ObjectSize(id.Object) })
+	}
+	return size
+}
+
 // Forgotten implements peerstore.Catalog. Object numbers only rise, and the state machine refuses a flush with an earlier
 // one. So an unknown object that is not above the last number will never be referenced.
 func (c Catalog) Forgotten(key string) (forgotten bool) {

@@ -179,3 +179,9 @@ func (all *overheads) countEntry(key string, value []byte, sign int64) {
 	bucket, _ := CutSubscriptionID(id)
 	all.count(bucket, o, sign)
 }
+
+// ObjectSize returns the size of a cold object in bytes, or 0 if the state does not reference it.
+func (m *Machine) ObjectSize(id uint64) int64 {
+	o, _ := tree(&m.objects).Get(id)
+	return o.size
+}

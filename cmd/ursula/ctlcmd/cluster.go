@@ -35,6 +35,7 @@ type change struct {
 	wants []expectation
 	// warning describes a change that cannot be undone, up to the words "the cluster".
 	warning string
+	note    string // printed once the change has begun
 }
 
 // command builds a subcommand that changes the members. read parses its arguments.
@@ -58,6 +59,9 @@ func (c *connection) command(use, short string, args cobra.PositionalArgs, read 
 		list, err := change.request(cmd.Context(), client)
 		if err != nil {
 			return err
+		}
+		if change.note != "" {
+			cmd.PrintErrln("note:", change.note)
 		}
 		return awaitAtMember(cmd, &wait, client, change, list)
 	}
@@ -105,6 +109,10 @@ func (c *connection) stateCommand(use, short string, state membership.State, ask
 	})
 }
 
+// keepDirectory is the advice for a member that goes. The server's check of the other members' copies does not read them.
+const keepDirectory = "without S3, the other nodes' copies may have damage that only a full read shows. " +
+	"Run ursula ctl cold repair before a node goes, and keep that node's data directory until the command has passed"
+
 func newRemove(c *connection) *cobra.Command {
 	var acceptLoss bool
 	cmd := c.command("remove ID", "Remove a node, whether it is running or not", cobra.ExactArgs(1), func(args []string) (change, error) {
@@ -115,6 +123,7 @@ func newRemove(c *connection) *cobra.Command {
 			goal:    func(list uint64) admin.Goal { return admin.Left(args[0], list) },
 			wants:   []expectation{leaving(args[0])},
 			warning: "Removing node " + args[0] + " from",
+			note:    keepDirectory,
 		}, usage.Wrap(membership.ValidID(args[0]))
 	})
 	addAcceptLoss(cmd, &acceptLoss)
@@ -141,6 +150,7 @@ func newReplace(c *connection) *cobra.Command {
 				goal:    func(list uint64) admin.Goal { return admin.Replaced(old, p.ID, list) },
 				wants:   wants,
 				warning: "Replacing node " + old + " and its disk with " + args[len(args)-1] + " in",
+				note:    keepDirectory,
 			}, err
 		})
 	addAcceptLoss(cmd, &acceptLoss)

@@ -3,9 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"ursula/cmd/ursula/config"
@@ -20,6 +22,7 @@ import (
 	"ursula/core/base/dirty"
 	"ursula/core/base/pacer"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/repair"
 	"ursula/core/httpapi/control"
 	"ursula/core/httpapi/ports"
 	"ursula/core/node"
@@ -39,6 +42,8 @@ type storage struct {
 	subscriptions *subscription.Manager
 	reload        chan struct{}                                                // holds a token when subscriptions must be reloaded
 	routes        struct{ cluster, backups, scrub, repair, former ports.Late } // of the admin port
+
+	repairs atomic.Pointer[repairs.Router] // nil until startRepairs
 }
 
 func newStorage(s *Server) *storage { return &storage{Server: s, reload: make(chan struct{}, 1)} }
@@ -101,9 +106,11 @@ func (s *storage) startWatchdog(start func(watchdog.Options) *watchdog.Watchdog)
 // startStores starts store migration, health monitoring and scrubs on an open node, and their admin API. peers may be nil.
 func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Status) {
 	n, parts, groups := s.node, s.node.Cold(), s.node.ReplicaSet()
+	catalog := node.Catalog{Groups: groups}
 	s.stores.Start(stores.Node{
-		Catalog: node.Catalog{Groups: groups}, CatchUp: node.Catalog{Groups: groups}.CatchUp, Leads: groups.Leads, Groups: n.Groups,
+		Catalog: catalog, CatchUp: catalog.CatchUp, Leads: groups.Leads, Groups: n.Groups,
 		Identity: parts.Identity.Read, Lineage: parts.Groups.Lineage, KeepsBackup: parts.Backups.Keeps, Damage: parts.Damage,
+		Needs: catalog.Needs, Size: catalog.Size,
 	})
 	audited := parts.Audit
 	audited.Self = s.config.Cluster.NodeID
@@ -132,8 +139,19 @@ func (s *storage) startRepairs(peers *repairs.Peers) admin.RepairMember {
 		own.Documents = s.stores.Claimable()
 	}
 	local := repairs.NewMember(s.config.Cluster.NodeID, own, s.stores)
-	s.routes.repair.Set(admin.NewRepair(repairs.NewRouter(local, groups, peers), s.secret.Get, s.log))
+	router := repairs.NewRouter(local, groups, peers)
+	s.repairs.Store(router)
+	s.routes.repair.Set(admin.NewRepair(router, s.secret.Get, s.log))
 	return local
+}
+
+// checkSizes implements admin.Options.CheckSizes.
+func (s *storage) checkSizes(ctx context.Context) ([]repair.Checked, error) {
+	router := s.repairs.Load()
+	if router == nil {
+		return nil, errors.New("the node is starting")
+	}
+	return router.Check(ctx, repair.Check{})
 }
 
 // fitVolume reduces the configured sizes if the data directory's volume is small, and settles the least

@@ -31,7 +31,8 @@ It searches the cluster's store with its backups and old versions, the members' 
 object goes back under its key if it has a whole copy. Otherwise its streams' bytes are taken from other objects. A copy
 is used only with proof that it has the same bytes. S3 is read with this machine's credentials, and only nodes write.
 
-It finds all missing objects, but only the damage that the nodes know of. To find the rest, run "ursula ctl cold verify"
+Nodes that keep objects on their own disks first read all their copies, and heal the bad ones; a dry run leaves that out.
+In S3 it finds all missing objects, but only the damage that the nodes know of. To find the rest, run "ursula ctl cold verify"
 first, which reads everything, and prints this command with the keys of the damaged OBJECTs.
 
 The command can be interrupted and repeated. It lists what it could not repair, and then exits with 1.`,
@@ -55,12 +56,16 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 		}
 		p := repairPrinter{out: cmd.OutOrStdout(), notes: cmd.ErrOrStderr(), dryRun: dryRun}
 		var progress repair.Progress
-		stop := everyNowAndThen(func() {
-			cmd.PrintErrf("progress: %d of %d groups; %d of %d lacking objects have a whole copy; %d MiB rebuilt, %d MiB read\n",
-				progress.GroupsDone.Load(), progress.Groups.Load(), progress.Objects.Load(), progress.Lacking.Load(), progress.Bytes.Load()>>20, progress.Read.Load()>>20)
+		var summary repair.Summary
+		err = p.withCheckedCopies(cmd.Context(), list.cluster, keys, func(keys []string) (err error) {
+			stop := everyNowAndThen(func() {
+				cmd.PrintErrf("progress: %d of %d groups; %d of %d lacking objects have a whole copy; %d MiB rebuilt, %d MiB read\n",
+					progress.GroupsDone.Load(), progress.Groups.Load(), progress.Objects.Load(), progress.Lacking.Load(), progress.Bytes.Load()>>20, progress.Read.Load()>>20)
+			})
+			summary, err = repair.Run(cmd.Context(), list.cluster, repair.Options{Open: list.open, Suspects: keys, DryRun: dryRun, Report: p.event, Progress: &progress})
+			stop()
+			return err
 		})
-		summary, err := repair.Run(cmd.Context(), list.cluster, repair.Options{Open: list.open, Suspects: keys, DryRun: dryRun, Report: p.event, Progress: &progress})
-		stop()
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted; repeat the command to continue")
 		}
@@ -185,7 +190,7 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	switch {
 	case err == nil:
 		_, err = fmt.Fprintf(p.out, done+verdict+"\n", s.Objects, s.Bytes)
-		fmt.Fprintln(p.notes, "note: damage inside objects that nobody has read is unknown: ursula ctl cold verify finds it")
+		fmt.Fprintln(p.notes, "note: in S3, damage inside objects that nobody has read is unknown: ursula ctl cold verify finds it")
 		return err
 	case s != repair.Summary{}:
 		fmt.Fprintf(p.out, done+"\n", s.Objects, s.Bytes)

@@ -101,6 +101,7 @@ func printObjects(cmd *cobra.Command, source coldstore.Description, f *restore.F
 	_, err := fmt.Fprintf(w, "read %d intact objects with %d bytes in %s\n", f.Objects, f.Bytes, source)
 	cmd.PrintErrln("note: the store has no checkpoints, so only checksums were checked: not whether an object is missing or still needed, " +
 		"nor the journal, nor other members' copies. `ursula ctl cluster status` reports the objects that nodes lack")
+	adviseRepair(cmd.ErrOrStderr(), f.Damage)
 	return errors.Join(f.Summary(), err)
 }
 

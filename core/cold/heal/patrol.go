@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -52,6 +53,11 @@ type Patrol struct {
 	options PatrolOptions
 	count   PatrolStats
 	covered atomic.Pointer[time.Time] // cursor.Covered; nil before Run
+
+	mu     sync.Mutex // for CheckNow
+	runs   []string
+	pass   *Pass
+	cancel context.CancelFunc
 
 	// The rest belongs to Run's goroutine.
 	cursor cursor

@@ -118,3 +118,26 @@ func TestPatrolPassesAnUnreadableObject(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckNowHealsOrLists(t *testing.T) {
+	for healed, faults := range [][]fault{{in(3)}, {in(3), intact}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, true, faults...)
+			a, all := c.members[0], func(string) bool { return true }
+			p := heal.NewPatrol(heal.PatrolOptions{Objects: a.disk, Healer: a.Store})
+			finish := func(run string) heal.Pass {
+				if p.CheckNow(run, all).Done {
+					t.Errorf("run %s was answered by an earlier pass", run)
+				}
+				time.Sleep(time.Second)
+				return p.CheckNow(run, all)
+			}
+			if s := finish("a"); !s.Done || s.Read != 1 || s.Healed != healed || len(s.Unhealed) != 1-healed || a.has(t, c.key, c.content) != (healed == 1) {
+				t.Errorf("first pass: %+v", s)
+			}
+			if s := finish("b"); !s.Done || s.Healed != 0 || len(s.Unhealed) != 1-healed {
+				t.Errorf("second pass: %+v", s)
+			}
+		})
+	}
+}

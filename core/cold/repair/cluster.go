@@ -26,6 +26,8 @@ import (
 type Cluster interface {
 	// Describe describes the cluster and its stores.
 	Describe(ctx context.Context) (Description, error)
+	// Check returns the progress of each member that keeps objects on its own disk.
+	Check(ctx context.Context, c Check) ([]Checked, error)
 	// Reclaim writes the cluster's identity to a store that has lost it, and otherwise does nothing. It refuses a store
 	// that has an identity, a root or a heartbeat of another cluster.
 	Reclaim(ctx context.Context) error

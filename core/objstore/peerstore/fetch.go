@@ -104,9 +104,29 @@ func (m *Mirror) list(ctx context.Context, prefix string) (map[string]bool, erro
 		if err != nil {
 			return nil, err
 		}
-		here[object.Key] = true
+		if m.fits(object.Key, object.Size) {
+			here[object.Key] = true
+		}
 	}
 	return here, nil
+}
+
+// fits reports whether a copy may have the given size.
+func (m *Mirror) fits(key string, size int64) bool {
+	if m.options.Size == nil {
+		return true
+	}
+	want := m.options.Size(key)
+	return want == 0 || want == size
+}
+
+// find returns objstore.ErrNotFound if the local copy is absent or has a wrong size.
+func (m *Mirror) find(ctx context.Context, key string) error {
+	object, err := m.options.Local.Stat(ctx, key)
+	if err == nil && !m.fits(key, object.Size) {
+		return objstore.ErrNotFound
+	}
+	return err
 }
 
 // classify records in fresh whether a referenced object is local or missing.
@@ -119,7 +139,7 @@ func (m *Mirror) classify(ctx context.Context, key string, old, fresh *inventory
 		fresh.missing[key] = l
 		return nil
 	}
-	_, err := m.options.Local.Stat(ctx, key)
+	err := m.find(ctx, key)
 	switch {
 	case err == nil:
 		fresh.local[key] = true
@@ -227,7 +247,7 @@ func (m *Mirror) failed(h *inventory, r fetchResult) {
 
 // fetch downloads an object, verifies it, and stores it locally.
 func (m *Mirror) fetch(ctx context.Context, w want) fetchResult {
-	if _, err := m.options.Local.Stat(ctx, w.key); !errors.Is(err, objstore.ErrNotFound) {
+	if err := m.find(ctx, w.key); !errors.Is(err, objstore.ErrNotFound) {
 		return fetchResult{want: w, err: err}
 	}
 	asked, replied := 0, 0

@@ -33,6 +33,8 @@ type MirrorOptions struct {
 
 	// CatchUp waits until the Catalog is up to date about an object. No object counts as lost before that. Optional.
 	CatchUp func(ctx context.Context, key string) error
+	// Size returns the size of an object, or 0 if it is unknown. A copy with another size counts as missing. Optional.
+	Size func(key string) int64
 	// Settle is the delay between a Kick and the scan, in which a push in flight may make a fetch unnecessary. 0 means DefaultSettle.
 	Settle time.Duration
 	// Pushed reports whether peers push new objects to this node. While they do not, Settle does not apply. Nil means that they do.
@@ -102,6 +104,9 @@ func (m *Mirror) Kick(prefix string) { m.markDirty(false, prefix) }
 func (m *Mirror) KickAll() {
 	m.markDirty(false, slices.Concat(m.initial, m.options.Catalog.Prefixes())...)
 }
+
+// Rescan schedules a scan of every group that lists the local store, as the hourly one does. It never blocks.
+func (m *Mirror) Rescan() { m.markDirty(true, m.options.Catalog.Prefixes()...) }
 
 // markDirty schedules scans of the given groups. See scanGroup for list.
 func (m *Mirror) markDirty(list bool, prefixes ...string) {

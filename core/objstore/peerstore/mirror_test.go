@@ -180,3 +180,28 @@ func TestAnObjectDeletedWhileItWaitsIsNotFetched(t *testing.T) {
 		}
 	})
 }
+
+func TestACopyOfAWrongSizeIsMissing(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, c *cluster) {
+		const key = "g/000.x"
+		c.mirror = peerstore.NewMirror(peerstore.MirrorOptions{
+			Local: c.local, Remote: c.mesh, Peers: c.peers("1"), Catalog: c.state,
+			Size: func(key string) int64 { return int64(len(content(key))) },
+		})
+		c.commit(key, "1", "2")
+		c.run()
+		mustPut(t, c.local, key, content(key)[:10])
+		release := make(chan struct{})
+		c.set(held("stat", release), "2")
+		c.mirror.Rescan()
+		after(peerstore.DefaultSettle)
+		if got := c.mirror.Stats(); got.Whole() {
+			t.Errorf("whole with a short copy: %+v", got)
+		}
+		close(release)
+		after(0)
+		if got, err := read(t, c.local, key); got != content(key) || !c.mirror.Stats().Whole() {
+			t.Errorf("the copy has %d bytes, %v: %+v", len(got), err, c.mirror.Stats())
+		}
+	})
+}

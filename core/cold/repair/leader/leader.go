@@ -109,3 +109,6 @@ func isLost(err error) bool {
 
 // Groups returns the number of groups that this node knows.
 func (n *Node) Groups() int { return n.options.Groups() }
+
+// Check implements repair.Cluster. A Node has one store, and knows of no members' copies.
+func (*Node) Check(context.Context, repair.Check) ([]repair.Checked, error) { return nil, nil }
