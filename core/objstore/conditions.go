@@ -54,13 +54,18 @@ func CheckConditions(ctx context.Context, b Conditional) error {
 	return err
 }
 
-// persist repeats a step until it succeeds or finds a violation, and returns its last error.
+// persist repeats a step until it succeeds or finds a violation, and returns its last error. A store
+// that twice refuses conditions is believed, so that a node stops before it serves.
 func persist(ctx context.Context, step func() error) error {
 	pauses := backoff.Schedule{First: 20 * time.Millisecond, Longest: 500 * time.Millisecond}
+	refusals := 0
 	for attempt, began := 1, time.Now(); ; attempt++ {
 		err := step()
+		if errors.Is(err, ErrUnconditional) {
+			refusals++
+		}
 		_, proven := errors.AsType[violation](err)
-		if err == nil || proven || attempt == checkAttempts || time.Since(began) > checkPatience {
+		if err == nil || proven || refusals == 2 || attempt == checkAttempts || time.Since(began) > checkPatience {
 			return err
 		}
 		if err := backoff.Sleep(ctx, pauses.Pause(attempt)); err != nil {
