@@ -66,8 +66,9 @@ type published struct {
 	failures  int       // checkpoints that have failed in a row
 	postponed bool      // the last checkpoint has left out a rewrite, which is due once the node has no long job
 
-	begun          int // number of checkpoints that have begun
-	done, doneFull int // the value of begun for the last one that succeeded, and for the last such one with all entries
+	begun          int    // number of checkpoints that have begun
+	sampled        uint64 // applied log index at which hasRottenTable last read the tables
+	done, doneFull int    // the value of begun for the last one that succeeded, and for the last such one with all entries
 
 	unproposed []string             // keys of table and metadata objects of the running checkpoint; never proposed to Raft
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted

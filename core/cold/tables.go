@@ -98,9 +98,11 @@ func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 		p.metadata = unknownVersion // the damaged object may be the one with the metadata entries
 		return true
 	}
-	if p.root.Applied == r.Applied() || r.isFinal() {
+	// An idle group is ahead of its root, by the commands that followed the cut.
+	if applied := r.Applied(); applied == p.root.Applied || applied == p.sampled || r.isFinal() {
 		return false
 	}
+	p.sampled = r.Applied()
 	var samples []manifest.Table
 	for _, t := range p.root.Tables {
 		if n := len(t.Blocks); n > 0 {

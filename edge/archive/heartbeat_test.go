@@ -334,7 +334,8 @@ func TestAnIdleNodeWritesHeartbeatsOnly(t *testing.T) {
 		if puts := after[observed.Put].Count - before[observed.Put].Count; puts != 60 {
 			t.Errorf("%d PUTs in ten minutes", puts)
 		}
-		for op, want := range map[observed.Operation]int64{observed.Get: 60, observed.Stat: 0, observed.List: 0} { // GET: identity.json
+		// The node reads identity.json every 10 s, and checks the heartbeat and one root every minute.
+		for op, want := range map[observed.Operation]int64{observed.Get: 60 + 20, observed.Stat: 0, observed.List: 0} {
 			if asked := after[op].Count - before[op].Count; int64(asked) != want {
 				t.Errorf("%d times %v in ten minutes", asked, op)
 			}
