@@ -94,6 +94,28 @@ func (d *disk) read(files vfs.FS, scratch *scratch, fallbacks map[uint32]*stream
 			children[child.Group], parents[child.Group] = child, d.replicas[group]
 		}
 	}
+	return d.noteOrphans(logs)
+}
+
+// noteOrphans lists the groups that were split off, and have a log but no state to apply it to. Until its first snapshot,
+// such a group starts from its parent's state at the split, which damage may have kept the replay from reaching.
+func (d *disk) noteOrphans(logs raftgroup.Logs) error {
+	if len(d.truncated) == 0 || d.gaps { // the loss that is listed for a damaged journal covers all groups
+		return nil
+	}
+	for group := uint32(d.Identity.Groups); group < stream.MaxGroups; group++ {
+		if d.replicas[group] != nil || d.truncated[group] {
+			continue
+		}
+		switch last, err := logs.Log(group).LastIndex(); {
+		case err != nil:
+			return fmt.Errorf("group %d: %w", group, err)
+		case last > 0:
+			d.truncated[group] = true
+			d.damage = append(d.damage, fmt.Errorf("group %d: the changes that only %s has: "+
+				"it has no snapshot yet, and the state from which it was split off cannot be read", group, d.Dir))
+		}
+	}
 	return nil
 }
 
