@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/objstore"
@@ -144,6 +146,31 @@ func ReadDamageNote(group uint32, value []byte, version uint64) (DamageNote, err
 	n := DamageNote{Group: group, Version: version}
 	err := json.Unmarshal(value, &n)
 	return n, err
+}
+
+// DamageReader is DamageIn for one group, with a cache: the Flusher needs the list in each iteration of its loop. It is
+// safe for concurrent use.
+type DamageReader struct {
+	mu       sync.Mutex
+	versions []uint64 // of the entries, as of the last call
+	notes    []DamageNote
+}
+
+// Notes returns the group's part of the list of damage. The caller must not modify it.
+func (r *DamageReader) Notes(group uint32, m *stream.Machine) []DamageNote {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// An entry that is set gets a version above all earlier ones, so the same versions mean the same entries.
+	known, versions, changed := r.versions, r.versions[:0], false
+	m.EachMetadata(DamageNotes, func(_ string, _ []byte, version uint64) bool {
+		changed = changed || len(versions) == len(known) || known[len(versions)] != version
+		versions = append(versions, version)
+		return true
+	})
+	if r.versions = versions; changed || len(versions) != len(known) {
+		r.notes = slices.Clip(DamageIn(group, m))
+	}
+	return r.notes
 }
 
 // DamageIn returns a group's part of the list of damage, sorted by key. It skips notes that it cannot decode.

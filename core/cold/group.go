@@ -117,7 +117,7 @@ type Sweepable interface {
 	//     owner that this group no longer needs the object.
 	Sweep(ctx context.Context, objects []uint64) error
 
-	// Damage returns the group's part of the list of damage, sorted by key.
+	// Damage returns the group's part of the list of damage, sorted by key. The caller must not modify it.
 	Damage() []DamageNote
 
 	// Abandoned reports whether an object is certainly an orphan. When in doubt it returns false. It returns true only

@@ -30,6 +30,7 @@ type coldGroup struct {
 
 	objects   objectNumbers
 	backups   cold.BackupReader
+	damage    cold.DamageReader
 	ended     heartbeat.Endings
 	urgent    atomic.Bool               // a checkpoint is needed soon
 	lastTerm  atomic.Uint64             // the last term in which this process was elected; 0 if none
@@ -272,7 +273,7 @@ func (c *coldGroup) Backups() (notes []cold.BackupNote) {
 
 // Damage implements cold.Sweepable.
 func (c *coldGroup) Damage() (notes []cold.DamageNote) {
-	c.g.View(func(m *stream.Machine) { notes = cold.DamageIn(c.g.ID, m) })
+	c.g.View(func(m *stream.Machine) { notes = c.damage.Notes(c.g.ID, m) })
 	return notes
 }
 
