@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"ursula/core/cold/audit"
 	"ursula/core/cold/backup"
 	"ursula/core/cold/coldobject"
+	"ursula/core/objstore"
 	"ursula/core/replication/forward"
 	"ursula/core/stream"
 )
@@ -107,6 +109,85 @@ func TestDamageProtectsItsLastGoodCopy(t *testing.T) {
 	})
 }
 
+// placeOf returns the key of the object with a stream's first bytes.
+func (w *world) placeOf(name stream.Name) string {
+	g := w.of(name)
+	state := g.Freeze()
+	defer state.Release()
+	return coldobject.Of(g.id, state.Flushed(name).Extents[0].Object).Key()
+}
+
+// The child has copied its bytes and returned the shared object, so only the parent can keep that.
+func TestDamageOfAChildProtectsTheCopyOfItsParent(t *testing.T) {
+	inWorlds(t, []string{"loss accepted", "stream deleted"}, func(t *testing.T, w *world, end string) {
+		defer w.beat(t)()
+		w.create("v1/victim", marker)
+		w.create("v1/gone", "x")
+		pass(time.Minute)
+		good := w.placeOf("v1/victim")
+		w.split(w.group, true)
+		pass(time.Minute)
+		w.delete("v1/gone")
+		w.flusher.Scrub() // moves the victim to an object of the child
+		for id, _ := coldobject.ParseKey(good); w.group.Refers(id.Object); {
+			pass(100 * time.Millisecond)
+		}
+		w.wantObject(t, good, true)
+		w.of("v1/victim").do(*cold.DamageNote{Damage: w.rot(t, w.placeOf("v1/victim"))}.Add())
+		pass(3 * testGrace)
+		w.wantObject(t, good, true)
+		if r := w.scrub(t)[0]; !r.Held {
+			t.Errorf("the parent's scrub reports %+v", r)
+		}
+		w.wantObject(t, good, true)
+		if end == "loss accepted" {
+			w.scrubReport(t, w.flusher.ScrubAcceptingLoss())
+		} else {
+			w.delete("v1/victim")
+			w.scrub(t)
+		}
+		w.wantObject(t, good, false)
+	})
+}
+
+// watchedStore calls a function before each read.
+type watchedStore struct {
+	objstore.Store
+	reading atomic.Pointer[func(key string)]
+}
+
+func (s *watchedStore) Get(ctx context.Context, key string, dst []byte, offset int64) (int, error) {
+	if f := s.reading.Load(); f != nil {
+		(*f)(key)
+	}
+	return s.Store.Get(ctx, key, dst, offset)
+}
+
+func TestDamageThatIsListedWhileTheSweeperReadsProtects(t *testing.T) {
+	inWorlds(t, []string{"beside other damage"}, func(t *testing.T, w *world, _ string) {
+		store := &watchedStore{Store: w.store}
+		w.restartOn(t, store)
+		w.create("v1/victim", marker)
+		w.create("v1/gone", "x")
+		pass(time.Minute)
+		w.backUp("monday")
+		pass(time.Minute)
+		good := w.placeOf("v1/victim")
+		w.delete("v1/gone")
+		w.scrub(t) // moves the victim to a new object
+		w.group.do(*cold.DamageNote{Damage: w.rot(t, w.stored(t, "v1/other"))}.Add())
+		note := cold.DamageNote{Damage: w.rot(t, w.placeOf("v1/victim"))}
+		store.reading.Store(new(func(key string) {
+			if key == good && len(w.group.Backups()) == 0 {
+				w.group.do(*note.Add())
+			}
+		}))
+		w.dropBackups()
+		pass(3 * testGrace)
+		w.wantObject(t, good, true)
+	})
+}
+
 func TestNoCheckpointBuildsOnARottenTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -133,11 +214,6 @@ func TestARottenBackupIsNoOtherCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
-		place := func() string {
-			state := w.group.Freeze()
-			defer state.Release()
-			return coldobject.ID{Object: state.Flushed("v1/victim").Extents[0].Object}.Key()
-		}
 		w.create("v1/victim", marker)
 		w.create("v1/monday", "x")
 		w.create("v1/tuesday", "y")
@@ -146,11 +222,11 @@ func TestARottenBackupIsNoOtherCopy(t *testing.T) {
 		for _, day := range []string{"monday", "tuesday"} {
 			w.backUp(day)
 			pass(time.Minute)
-			places = append(places, place())
+			places = append(places, w.placeOf("v1/victim"))
 			w.delete(stream.Name("v1/" + day))
 			w.scrub(t) // moves the victim to a new object
 		}
-		w.group.do(*cold.DamageNote{Damage: w.rot(t, place())}.Add())
+		w.group.do(*cold.DamageNote{Damage: w.rot(t, w.placeOf("v1/victim"))}.Add())
 		pass(time.Minute)
 		backups := &backup.Manager{Groups: oneGroup{w.group}, Store: w.store}
 		if err := backups.CheckDeletion(t.Context(), "monday"); err != nil {

@@ -72,7 +72,7 @@ func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	o.Trace, o.CompactedBytes = noTrace, func(uint32) int { return 0 } // one object at a time; see finalAtOnce
 	own := newCheckpointer(&o, &f.claim, newUploader(&o, &f.claim, count), count)
 	group := &stoppedGroup{Group: r.Group, term: term}
-	last := newReplica(group, &o, count, newJobRunner(func() {}))
+	last := newReplica(group, &replicaSet{options: &o, count: count, jobs: newJobRunner(func() {})})
 	last.jobs.mu.lock()
 	last.published = r.published
 	pauses := backoff.Backoff{Schedule: backoff.Schedule{First: 250 * time.Millisecond}}

@@ -20,14 +20,34 @@ type protection struct {
 	kept     map[string]bool // by key; at most the group's garbage and orphans
 }
 
-// damaged returns the sorted keys of the objects on the list of damage that the group references, except those whose loss
-// is accepted.
-func (r *replica) damaged() (keys []string) {
-	for _, n := range r.Damage() {
-		if id, ok := coldobject.ParseKey(n.Key); ok && r.Refers(id.In(r.ID())) {
+// listed returns the sorted keys of the objects on a group's list of damage that the group references.
+func listed(g Group) (keys []string) {
+	for _, n := range g.Damage() {
+		if id, ok := coldobject.ParseKey(n.Key); ok && g.Refers(id.In(g.ID())) {
 			keys = append(keys, n.Key)
 		}
 	}
+	return keys
+}
+
+// heirs returns the node's replicas whose streams may have older copies in the group's objects: the group's own, and those
+// of the groups that may have been split from it.
+func (r *replica) heirs() []Group {
+	heirs := []Group{r.Group}
+	for _, other := range r.set.all {
+		if other.ID() > r.ID() {
+			heirs = append(heirs, other.Group)
+		}
+	}
+	return heirs
+}
+
+// damaged returns the sorted keys of the listed objects of the group and its heirs, except those whose loss is accepted.
+func (r *replica) damaged() (keys []string) {
+	for _, g := range r.heirs() {
+		keys = append(keys, listed(g)...)
+	}
+	slices.Sort(keys)
 	p := &r.protection
 	if len(p.accepted) > 0 && p.term != r.Term() {
 		p.accepted = nil
@@ -49,8 +69,8 @@ func (r *replica) acceptDamage() {
 	r.protection = protection{term: r.Term(), accepted: append(r.protection.accepted, keys...)}
 }
 
-// protects reports whether an unreferenced object must stay, because it may have bytes that the group otherwise has only in
-// a damaged object. If so, it postpones the object's deletion. It calls the store only while there is damage.
+// protects reports whether an unreferenced object must stay, because it may have bytes that the group or an heir otherwise has
+// only in a damaged object. If so, it postpones the object's deletion. It calls the store only while there is damage.
 func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	id, ok := coldobject.ParseKey(key)
 	keys := r.damaged()
@@ -60,26 +80,34 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	if !ok || len(keys) == 0 {
 		return false
 	}
-	damaged, object := make(map[uint64]bool), id.In(r.ID())
-	older := false
-	for _, key := range keys {
-		bad, _ := coldobject.ParseKey(key)
-		damaged[bad.In(r.ID())] = true
-		older = older || id.Group < bad.Group || id.Group == bad.Group && id.Object < bad.Object
+	object := id.In(r.ID())
+	keep := len(r.Damage()) >= MaxDamageNotes && len(r.protection.accepted) == 0
+	var stakes []stake
+	for _, g := range r.heirs() {
+		if at := stakeOf(g, keys, id); len(at.damaged) > 0 {
+			at.older = at.older && g == r.Group // the other groups need not be relatives, so only their ranges count
+			at.state = g.Freeze()
+			defer at.state.Release()
+			stakes = append(stakes, at)
+		}
 	}
-	state, unlisted := r.Freeze(), len(r.Damage()) >= MaxDamageNotes && len(r.protection.accepted) == 0
-	defer state.Release()
-	keep := unlisted
 	_ = r.jobs.call(func() error {
 		switch index, err := (source{s.store, r.ID()}).index(objstore.ReadOnce(ctx), object, 0); {
 		case err == nil:
-			keep = keep || mayRepair(index, state, damaged, older) || state.Err() != nil
+			keep = keep || slices.ContainsFunc(stakes, func(at stake) bool {
+				return mayRepair(index, at.state, at.damaged, at.older) || at.state.Err() != nil
+			})
 		case !IsLost(err):
 			keep = true
 		case isCorrupt(err):
-			keep = keep || older
+			keep = keep || slices.ContainsFunc(stakes, func(at stake) bool { return at.older })
 		}
 		return nil
+	})
+	// The index was not compared with damage that was listed during the read.
+	keep = keep || slices.ContainsFunc(r.damaged(), func(key string) bool {
+		_, compared := slices.BinarySearch(keys, key)
+		return !compared
 	})
 	if !keep {
 		delete(r.protection.kept, key)
@@ -96,6 +124,26 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 		p.unneeded[key] = time.Now().Add(s.inspector.retry())
 	}
 	return true
+}
+
+// stake is the damage of one group, for comparison with an unreferenced object.
+type stake struct {
+	damaged map[uint64]bool // by the group's object number
+	older   bool            // the unreferenced object is older than one of those
+	state   *stream.Snapshot
+}
+
+// stakeOf returns a group's share of the damaged objects with the given sorted keys. It does not set the state.
+func stakeOf(g Group, keys []string, id coldobject.ID) stake {
+	at := stake{damaged: make(map[uint64]bool)}
+	for _, key := range listed(g) {
+		if _, found := slices.BinarySearch(keys, key); found {
+			bad, _ := coldobject.ParseKey(key)
+			at.damaged[bad.In(g.ID())] = true
+			at.older = at.older || id.Group < bad.Group || id.Group == bad.Group && id.Object < bad.Object
+		}
+	}
+	return at
 }
 
 // mayRepair reports whether an object's index has a range that the state locates in one of the damaged objects. older

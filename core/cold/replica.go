@@ -21,6 +21,7 @@ type replica struct {
 	count *FlushStats
 	gate  *deletion.Gate
 	jobs  *jobRunner
+	set   *replicaSet // which has this replica
 
 	// storing is held from the choice of an object's ranges and number until its commit. The state accepts objects only
 	// in the order of their numbers, and each unflushed byte only once. Flusher.Run never waits for this lock.
@@ -44,10 +45,11 @@ type replica struct {
 	scrubbed   uint64 // request number (see Flusher.Scrub) of the last completed scrub
 }
 
-func newReplica(g Group, o *Options, count *FlushStats, jobs *jobRunner) *replica {
+func newReplica(g Group, set *replicaSet) *replica {
+	o := set.options
 	return &replica{
-		Group: g, log: o.Logger, count: count, gate: deletion.NewGate(o.Store, g, o.Manifest != nil),
-		jobs: jobs, storing: newMutex(), sweep: sweepState{moved: make(map[uint64]time.Time)},
+		Group: g, log: o.Logger, count: set.count, gate: deletion.NewGate(o.Store, g, o.Manifest != nil),
+		jobs: set.jobs, set: set, storing: newMutex(), sweep: sweepState{moved: make(map[uint64]time.Time)},
 	}
 }
 
@@ -147,7 +149,7 @@ func (s *replicaSet) refresh() {
 	s.all = nil
 	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
 		g := s.groups[id]
-		s.all = append(s.all, cmp.Or(old[g], newReplica(g, s.options, s.count, s.jobs)))
+		s.all = append(s.all, cmp.Or(old[g], newReplica(g, s)))
 	}
 	for _, r := range former {
 		if r.publishing != nil && s.groups[r.ID()] != r.Group {
