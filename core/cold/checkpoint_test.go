@@ -53,6 +53,9 @@ type world struct {
 
 	splitting sync.Mutex      // protects splitOff from the heartbeat
 	splitOff  []*machineGroup // that came of splits
+	asked     atomic.Int32    // calls of askChild
+	silent    atomic.Bool     // askChild fails
+	stalled   atomic.Bool     // askChild times out
 
 	writing sync.Mutex // held while written changes, because a store's hook may write from the flusher's goroutine
 	written map[stream.Name]*written
@@ -117,7 +120,7 @@ func (w *world) restartOn(t tester, store objstore.Store) {
 	w.flusher = cold.NewFlusher(cold.Options{
 		Store: store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Compress: always, Pacer: w.pacer,
 		Manifest:   &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
-		Violations: w.violations,
+		Violations: w.violations, AskChild: w.askChild,
 	})
 	w.flusher.Claimed(w.store, testStore)
 	for _, g := range w.groups() {

@@ -246,3 +246,7 @@ func (g *fakeGroup) Refers(object uint64) bool {
 }
 
 func (g *fakeGroup) Damage() []cold.DamageNote { return nil }
+
+func (g *fakeGroup) Children() []uint32 { return nil }
+
+func (g *fakeGroup) Moved(stream.Name) bool { return false }

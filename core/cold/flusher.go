@@ -81,6 +81,10 @@ type Options struct {
 	ScrubDigests func(ctx context.Context, group uint32, left func(stream.Name)) error
 	// Groups returns the number of groups in the cluster. It may be nil, and may be called concurrently.
 	Groups func() int
+	// AskChild returns the damage that a parent's child has listed, and the child's own children,
+	// wherever its replicas are. It may be called concurrently. If it is nil, only the damage of this
+	// node's replicas protects objects.
+	AskChild func(ctx context.Context, parent, child uint32) (damage []DamageNote, children []uint32, err error)
 	// Trace starts the trace of a group's flush, and returns a function that ends it. Nil disables tracing.
 	Trace func(ctx context.Context, group uint32) (context.Context, func())
 }
@@ -335,7 +339,7 @@ func (f *Flusher) endPauses() {
 func (f *Flusher) pauses() []*backoff.Cooldown {
 	all := []*backoff.Cooldown{&f.uploads.puts.Cooldown, &f.sweeper.deletes.Cooldown, &f.reclaimer.stalled}
 	for _, r := range f.replicas.all {
-		all = append(all, &r.backoff.Cooldown, &r.notes, &r.puts, &r.inspection.pause)
+		all = append(all, &r.backoff.Cooldown, &r.notes, &r.puts, &r.inspection.pause, &r.descendants.pause)
 	}
 	return all
 }

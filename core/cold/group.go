@@ -119,6 +119,10 @@ type Sweepable interface {
 
 	// Damage returns the group's part of the list of damage, sorted by key. The caller must not modify it.
 	Damage() []DamageNote
+	// Children returns the groups that were split from this one.
+	Children() []uint32
+	// Moved reports whether a split has given the slot of a stream's name to another group.
+	Moved(name stream.Name) bool
 
 	// Abandoned reports whether an object is certainly an orphan. When in doubt it returns false. It returns true only
 	// if both hold:

@@ -251,6 +251,20 @@ func (g *machineGroup) inherited(n cold.BackupNote) bool {
 	return n.To != 0 && n.To>>stream.ObjectTermShift <= g.made
 }
 
+func (g *machineGroup) Children() (groups []uint32) {
+	g.view(func(m *stream.Machine) {
+		for _, to := range m.MovedSlots() {
+			groups = append(groups, to.Group)
+		}
+	})
+	return groups
+}
+
+func (g *machineGroup) Moved(name stream.Name) (moved bool) {
+	g.view(func(m *stream.Machine) { moved = m.CheckName(name) != nil })
+	return moved
+}
+
 func (g *machineGroup) Damage() (notes []cold.DamageNote) {
 	g.view(func(m *stream.Machine) { notes = cold.DamageIn(g.ID(), m) })
 	return notes

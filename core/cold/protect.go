@@ -42,8 +42,10 @@ func (r *replica) heirs() []Group {
 	return heirs
 }
 
-// damaged returns the sorted keys of the listed objects of the group and its heirs, except those whose loss is accepted.
-func (r *replica) damaged() (keys []string) {
+// damaged returns the sorted keys of the listed objects of the group, its heirs and its descendants on other nodes, except
+// those whose loss is accepted.
+func (r *replica) damaged() []string {
+	keys := r.remoteDamage()
 	for _, g := range r.heirs() {
 		keys = append(keys, listed(g)...)
 	}
@@ -71,6 +73,7 @@ func (r *replica) acceptDamage() {
 
 // protects reports whether an unreferenced object must stay, because it may have bytes that the group or an heir otherwise has
 // only in a damaged object. If so, it postpones the object's deletion. It calls the store only while there is damage.
+// The caller has checked r.knowsDamage.
 func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	id, ok := coldobject.ParseKey(key)
 	keys := r.damaged()
@@ -82,6 +85,12 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	}
 	object := id.In(r.ID())
 	keep := len(r.Damage()) >= MaxDamageNotes && len(r.protection.accepted) == 0
+	// Another node's notes have no ranges, so they protect the bytes of every stream that has moved.
+	remote := slices.ContainsFunc(r.remoteDamage(), func(key string) bool {
+		_, found := slices.BinarySearch(keys, key)
+		return found
+	})
+	moved := func(e coldobject.Entry) bool { return e.Name != tableName && r.Moved(e.Name) }
 	var stakes []stake
 	for _, g := range r.heirs() {
 		if at := stakeOf(g, keys, id); len(at.damaged) > 0 {
@@ -94,13 +103,14 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	_ = r.jobs.call(func() error {
 		switch index, err := (source{s.store, r.ID()}).index(objstore.ReadOnce(ctx), object, 0); {
 		case err == nil:
+			keep = keep || remote && slices.ContainsFunc(index.Entries(), moved)
 			keep = keep || slices.ContainsFunc(stakes, func(at stake) bool {
 				return mayRepair(index, at.state, at.damaged, at.older) || at.state.Err() != nil
 			})
 		case !IsLost(err):
 			keep = true
 		case isCorrupt(err):
-			keep = keep || slices.ContainsFunc(stakes, func(at stake) bool { return at.older })
+			keep = keep || remote || slices.ContainsFunc(stakes, func(at stake) bool { return at.older })
 		}
 		return nil
 	})

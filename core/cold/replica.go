@@ -37,12 +37,13 @@ type replica struct {
 	lastClaim     *published       // the previous value of published, from a failed write until the next claim
 	rewriteTables bool             // a checkpoint must soon rewrite all stream entries, e.g. to drop deleted bytes
 
-	sweep      sweepState
-	protection protection
-	inspection inspectionState
-	compaction compactionState
-	scrub      *scrub // nil if no scrub is running
-	scrubbed   uint64 // request number (see Flusher.Scrub) of the last completed scrub
+	sweep       sweepState
+	protection  protection
+	descendants descendants
+	inspection  inspectionState
+	compaction  compactionState
+	scrub       *scrub // nil if no scrub is running
+	scrubbed    uint64 // request number (see Flusher.Scrub) of the last completed scrub
 }
 
 func newReplica(g Group, set *replicaSet) *replica {

@@ -198,6 +198,7 @@ func (sc *scrubber) releaseCopied(_ context.Context, r *replica) (scrubStep, boo
 	state.Release()
 	return sc.awaitCheckpoint(r, false, func(context.Context, *replica) (scrubStep, bool) {
 		r.sweep.scanned, r.inspection.wanted, r.scrub.inspections = false, true, r.inspection.begun
+		r.descendants.at = time.Time{} // the scrub must know all damage that was listed before it
 		return sc.shortenGrace, true
 	}), true
 }
@@ -205,13 +206,16 @@ func (sc *scrubber) releaseCopied(_ context.Context, r *replica) (scrubStep, boo
 // shortenGrace is the scrub step that shortens the grace period of all unreferenced objects, so that they may be
 // deleted one second (scrubPause) from now. It first waits until the sweeper has scanned the store, so that orphans are
 // included.
-func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool) {
+func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bool) {
 	s, soon := r.scrub, time.Now().Add(scrubPause)
 	s.accepting = sc.requests.acceptsLoss(s.report.ticket)
 	if !r.sweep.scanned {
-		return s.wait("listing the store")
+		return s.wait(cmp.Or(r.descendants.failure(), "listing the store"))
 	}
 	if s.accepting {
+		if !r.knowsDamage(ctx, time.Now()) {
+			return s.wait(cmp.Or(r.descendants.failure(), "asking split-off groups for their damage"))
+		}
 		r.acceptDamage()
 	}
 	r.protection.kept = nil // the sweeper examines them again
@@ -247,7 +251,7 @@ func (sc *scrubber) shortenGrace(_ context.Context, r *replica) (scrubStep, bool
 // awaitDeletions is the scrub step that waits until the sweeper has deleted the objects in r.scrub.unneeded, which no
 // stream references any more. Objects that a backup still needs cannot be deleted, so the step does not wait for those.
 func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bool) {
-	const deleting = "deleting objects"
+	deleting := cmp.Or(r.descendants.failure(), "deleting objects")
 	s, garbage := r.scrub, make(map[string]bool)
 	for _, object := range r.Garbage() {
 		garbage[coldobject.Of(r.ID(), object).Key()] = true

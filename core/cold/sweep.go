@@ -103,7 +103,7 @@ func (s *sweeper) measure() (deferred int) {
 func (s *sweeper) nextDue(now time.Time) time.Time {
 	next := s.scanAt
 	for _, r := range s.replicas.all {
-		if !r.canPublish(now) || r.sweep.retired != nil || s.deletes.Paused(now) {
+		if !r.canPublish(now) || r.sweep.retired != nil || s.deletes.Paused(now) || r.descendants.waiting(now) {
 			continue
 		}
 		if i := &r.inspection; i.running || i.wanted || r.gate.Hold() > 0 {
@@ -123,6 +123,9 @@ func (s *sweeper) sweepOne(ctx context.Context, r *replica) bool {
 	// root (see rootClaimer). The caller has checked r.published, but it may be nil by now: other jobs run
 	// during deletions, and this node may give up the claim if one fails.
 	if r.sweep.scanned || s.manifest != nil && (r.published == nil || !r.published.current) {
+		return collected
+	}
+	if s.manifest == nil && r.descendants.waiting(time.Now()) { // the scan could delete nothing
 		return collected
 	}
 	s.scan(ctx, r)
@@ -145,12 +148,19 @@ func (s *sweeper) resetScans() {
 // collect first deletes the objects from the store, and only then removes them from the group's garbage list. So after
 // a crash, that list still has every object that remains to be deleted.
 func (s *sweeper) collect(ctx context.Context, r *replica) bool {
+	if r.descendants.pause.Paused(time.Now()) {
+		r.sweep.retired = nil // the findings that cleared the batch may expire meanwhile
+		return false
+	}
 	if r.sweep.retired == nil && !s.retire(r) {
 		return false
 	}
 	select {
 	case <-r.sweep.retired.drained:
 	default:
+		return false
+	}
+	if !r.knowsDamage(ctx, time.Now()) {
 		return false
 	}
 	var rest *retired // for the next turn
@@ -250,13 +260,16 @@ func (s *sweeper) deletable(r *replica) (keys []string) {
 // A former leader's upload can arrive after the first scan. So the scan is repeated after Options.ScanEvery (see
 // resetScans).
 func (s *sweeper) scan(ctx context.Context, r *replica) {
-	p := r.published
+	p, began := r.published, time.Now()
 	orphans, err := s.orphans(ctx, r)
 	if err != nil {
 		s.deletes.failed(ctx, "list", err)
 		return
 	}
 	if r.published != p { // the claim on the root has ended meanwhile
+		return
+	}
+	if s.manifest == nil && len(orphans) > 0 && !r.knowsDamage(ctx, began) {
 		return
 	}
 	for i, key := range shuffled(orphans) {

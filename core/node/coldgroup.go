@@ -277,6 +277,18 @@ func (c *coldGroup) Damage() (notes []cold.DamageNote) {
 	return notes
 }
 
+// Children implements cold.Sweepable.
+func (c *coldGroup) Children() (groups []uint32) {
+	c.g.View(func(m *stream.Machine) { groups = replica.Children(m) })
+	return groups
+}
+
+// Moved implements cold.Sweepable.
+func (c *coldGroup) Moved(name stream.Name) (moved bool) {
+	c.g.View(func(m *stream.Machine) { moved = m.CheckName(name) != nil })
+	return moved
+}
+
 // NoteBackup implements cold.Publishable.
 func (c *coldGroup) NoteBackup(ctx context.Context, n cold.BackupNote) error {
 	entry := n.Entry()

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/cold"
+	"ursula/core/cold/coldobject"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"
@@ -390,6 +392,30 @@ func TestAParentWithoutAQuorumDoesNotHoldUpFlushes(t *testing.T) {
 		}
 		if len(c.store.get(made).Garbage()) == 0 {
 			t.Error("the child has nothing to return")
+		}
+	})
+}
+
+func TestANodeLearnsTheDamageOfAChildThatHasMoved(t *testing.T) {
+	onMoving(t, nil, func(t *testing.T, m *moving) {
+		a, d := m.peers[0], m.peers[3]
+		made := m.split(0, false)
+		m.await("the split", func() bool { return a.host.slots.HasSplit(0, made) })
+		m.mu.Lock()
+		m.lists = append(m.lists, slices.Clone(m.lists[0]))
+		m.mu.Unlock()
+		m.move(made, a.id, d.id)
+		store := a.host.store
+		note := cold.DamageNote{Damage: cold.Damage{Key: coldobject.Of(made, 1).Key()}}
+		if err := store.Commit(t.Context(), made, note.Add()); err != nil {
+			t.Fatal(err)
+		}
+		if got := store.get(0).Children(); a.groups.Get(made) != nil || !slices.Equal(got, []uint32{made}) {
+			t.Fatalf("the node has a replica of the child, or the wrong children: %v", got)
+		}
+		damage, children, err := store.askChild(t.Context(), 0, made)
+		if err != nil || len(children) != 0 || len(damage) != 1 || damage[0].Key != note.Key || damage[0].Group != made {
+			t.Errorf("damage %+v, children %v, %v", damage, children, err)
 		}
 	})
 }

@@ -92,6 +92,7 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: s.traceFlush, EraseWithin: o.EraseWithin,
 		ScrubDigests: s.scrubDigests, Movable: func(group uint32) int { return s.movable(group) },
 		CompactedBytes: func(group uint32) int { return s.objectBytes(group) }, Violations: o.Violations, Now: o.Now,
+		AskChild: s.askChild,
 	}
 	if roots, ok := objects.(objstore.Conditional); ok && o.CheckpointEvery != 0 {
 		s.useManifest(o, roots, fenced)
@@ -364,6 +365,20 @@ func (s *objectStore) Damage() (notes []cold.DamageNote) {
 		notes = append(notes, c.Damage()...)
 	}
 	return notes
+}
+
+// askChild implements cold.Options.AskChild. Like replica.Set.ForAll, it reads the children last,
+// so that it misses no split.
+func (s *objectStore) askChild(ctx context.Context, parent, child uint32) ([]cold.DamageNote, []uint32, error) {
+	if err := s.groups.Follow(ctx, parent, child); err != nil {
+		return nil, nil, err
+	}
+	damage, err := audit.ListGroup(ctx, s, child)
+	if err != nil {
+		return nil, nil, err
+	}
+	listed, err := s.groups.List(ctx, child, forward.List{Prefix: replica.NoName, First: replica.NoName})
+	return damage, listed.Children, err
 }
 
 // TakeDamage implements audit.Groups.

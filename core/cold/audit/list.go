@@ -28,22 +28,29 @@ type Cluster interface {
 func List(ctx context.Context, c Cluster) (all []cold.DamageNote, err error) {
 	var mu sync.Mutex
 	err = c.Each(ctx, func(ctx context.Context, group uint32) error {
-		entries, err := c.Metadata(ctx, group, cold.DamageNotes)
+		notes, err := ListGroup(ctx, c, group)
 		mu.Lock()
 		defer mu.Unlock()
-		for _, e := range entries {
-			note, err := cold.ReadDamageNote(group, e.Value, e.Version)
-			if err != nil {
-				return fmt.Errorf("metadata entry %s: %w", e.Key, err)
-			}
-			all = append(all, note)
-		}
+		all = append(all, notes...)
 		return err
 	})
 	slices.SortFunc(all, func(a, b cold.DamageNote) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.EntryKey(), b.EntryKey()))
 	})
 	return all, err
+}
+
+// ListGroup returns one group's part of the list of damage.
+func ListGroup(ctx context.Context, c Cluster, group uint32) (notes []cold.DamageNote, err error) {
+	entries, err := c.Metadata(ctx, group, cold.DamageNotes)
+	for _, e := range entries {
+		note, err := cold.ReadDamageNote(group, e.Value, e.Version)
+		if err != nil {
+			return notes, fmt.Errorf("metadata entry %s: %w", e.Key, err)
+		}
+		notes = append(notes, note)
+	}
+	return notes, err
 }
 
 // ErrLastCopy refuses an operation that would remove the last good copy of damaged data.
