@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
+	"weak"
 
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/coldobject/coldobjecttest"
@@ -142,5 +144,20 @@ func TestContainsLooksIntoCompressedObjects(t *testing.T) {
 	}
 	if coldobjecttest.Contains(object, "absent") {
 		t.Error("an absent text is found")
+	}
+}
+
+// Many Readers serve only one read. If they survive a collection, they count as live memory and
+// postpone the next one, and with a high GOGC the heap grows exponentially.
+func TestOneCollectionFreesAReaderAndItsBuffer(t *testing.T) {
+	_, object := compress(t, id, mixed())
+	r, buf := coldobject.NewReader(), make([]byte, coldobject.Space(0, 100))
+	if _, err := r.Read(t.Context(), object, id, 0, 100, buf); err != nil {
+		t.Fatal(err)
+	}
+	reader, buffer := weak.Make(r), weak.Make(&buf[0])
+	runtime.GC()
+	if reader.Value() != nil || buffer.Value() != nil {
+		t.Errorf("reader kept: %t, buffer kept: %t", reader.Value() != nil, buffer.Value() != nil)
 	}
 }

@@ -37,7 +37,12 @@ const layoutsMemory = 4 << 20
 // request. All methods may be called concurrently.
 type Reader struct {
 	layouts *lru.Cache[ID, layout]
-	// decoders holds zstd decoders for reuse. The pool is not global because of tests that use testing/synctest. A
+	// own is the decoder of the read that holds ownInUse, and is created on first use. A Reader without concurrent
+	// reads must not use the pool: that keeps the Reader, a decoder and its last input alive for another garbage
+	// collection, and many short-lived Readers would inflate the heap.
+	own      *decoder
+	ownInUse sync.Mutex
+	// decoders holds further decoders for reuse. The pool is not global because of tests that use testing/synctest. A
 	// decoder holds a channel, and a channel that one such test has created must not be used outside that test.
 	decoders sync.Pool
 }
@@ -136,8 +141,17 @@ func (r *Reader) readCompressed(ctx context.Context, q *request, l layout) ([][]
 	if int64(len(stored)) < size {
 		return nil, corrupt(q.id, from+int64(len(stored)), ErrTruncated)
 	}
-	d := r.decoders.Get().(*decoder) // after the fetch, so that waiting readers hold no decoder
-	defer r.decoders.Put(d)
+	var d *decoder // taken after the fetch, so that waiting readers hold no decoder
+	if r.ownInUse.TryLock() {
+		defer r.ownInUse.Unlock()
+		if r.own == nil {
+			r.own = newDecoder()
+		}
+		d = r.own
+	} else {
+		d = r.decoders.Get().(*decoder)
+		defer r.decoders.Put(d)
+	}
 	return d.expand(pacer.From(ctx), q.buf, l, q.id, q.offset, q.length)
 }
 
