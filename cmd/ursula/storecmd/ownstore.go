@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,12 +13,23 @@ import (
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/stores"
+	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/storage/vfs"
 )
 
 // isDataDirectory reports whether a directory is a node's data directory.
 func isDataDirectory(dir string) bool { return hasFile(dir, "node.json") }
+
+// hasOnlyLocalStore reports whether a directory has a data directory's store, and is no store itself.
+func hasOnlyLocalStore(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && hasFile(dir, stores.LocalDir) && !slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		name := e.Name()
+		return name == manifest.IdentityKey || name+"/" == manifest.BackupsPrefix ||
+			name+"/" == coldobject.PrivatePrefix || strings.HasPrefix(name, "g0")
+	})
+}
 
 func hasFile(dir, name string) bool {
 	_, err := os.Stat(filepath.Join(dir, name))
@@ -36,6 +48,9 @@ func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Descriptio
 			return source, false, usage.Errorf("--from is required, because %s is no data directory: give the store, or dir:PATH of a data directory", dir)
 		}
 	case !isDir || !isDataDirectory(dir):
+		if isDir && hasOnlyLocalStore(dir) {
+			from = "dir:" + filepath.Join(dir, stores.LocalDir)
+		}
 		source, err = storeOf(cmd, "from", from)
 		return source, false, err
 	}

@@ -55,3 +55,20 @@ func TestVerifyReadsTheDefaultStore(t *testing.T) {
 	write("cold/g00000/root.json", nil)
 	verify("", "identity.json is missing")
 }
+
+func TestASavedPartOfADataDirectoryStandsForItsStore(t *testing.T) {
+	for beside, want := range map[string]string{
+		"": "cold", "lost+found": "cold", "g00001": "", "identity.json": "", "backups": "", "private": "",
+	} {
+		dir := t.TempDir()
+		for _, name := range []string{"cold", beside} {
+			if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		source, _, err := verifiedStore(newVerify(), "dir:"+dir)
+		if want := "dir:" + filepath.Join(dir, want); err != nil || source.URL != want {
+			t.Errorf("beside %q: got %s and %v, want %s", beside, source, err, want)
+		}
+	}
+}
