@@ -7,11 +7,13 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
+	"ursula/control/admin"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/repair"
 	"ursula/core/restore"
@@ -69,12 +71,28 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted; repeat the command to continue")
 		}
-		return p.end(summary, err)
+		return p.end(summary, adviseOnSilentMembers(cmd.Context(), list.cluster, err))
 	}
 	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH of a store or data directory; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read the copies and predict the result, but change nothing")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
+}
+
+// adviseOnSilentMembers adds advice to a repair's error if members with objects on their own disks
+// do not answer. While one may have an object, the others cannot say that it is missing.
+func adviseOnSilentMembers(ctx context.Context, c repair.Cluster, err error) error {
+	if !errors.Is(err, admin.ErrUnavailable) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	d, failed := c.Describe(ctx)
+	if failed != nil || d.Store.Shared() || len(d.Unreachable) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w\nmembers that do not answer may have objects that the others lack: %s. "+
+		"Start, remove or replace them, and repeat the command (docs/operate/lost-objects.md)", err, strings.Join(d.Unreachable, ", "))
 }
 
 func checkObjectKeys(_ *cobra.Command, keys []string) error {
