@@ -74,7 +74,7 @@ func (h *handler) checkLastCopy(r *http.Request, id string) error {
 	return nil
 }
 
-// wrongSizes returns a note for each copy that has a wrong size and was not healed at once. The list may not have it yet.
+// wrongSizes returns a note for each copy that is missing or has a wrong size, and was not healed at once. The list may not have it yet.
 func (h *handler) wrongSizes(ctx context.Context) (notes []cold.DamageNote) {
 	if h.CheckSizes == nil {
 		return nil
@@ -86,6 +86,9 @@ func (h *handler) wrongSizes(ctx context.Context) (notes []cold.DamageNote) {
 	for _, m := range members {
 		for _, key := range m.Unhealed {
 			notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: key, Anywhere: true}, Member: m.Node})
+		}
+		for _, key := range m.Missing {
+			notes = append(notes, cold.DamageNote{Damage: cold.Damage{Key: key}, Member: m.Node})
 		}
 	}
 	return notes

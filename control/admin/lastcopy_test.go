@@ -18,6 +18,7 @@ func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 	for name, c := range map[string]struct {
 		damaged              string // the members whose copies are
 		short, absent        string // those whose copies have a wrong size, or are missing
+		unlisted             string // those whose copies are missing, which is not on the list yet
 		down, accept, refuse bool
 	}{
 		"the last copy":       {damaged: "1 2 3", refuse: true},
@@ -27,6 +28,8 @@ func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 		"no good copy at all": {damaged: "1 2 3 4", refuse: true},
 		"nothing to give":     {damaged: "1 2 3", absent: "4"},
 		"wrong sizes":         {damaged: "1", short: "2 3", refuse: true},
+		"deleted files":       {unlisted: "1 2 3", refuse: true},
+		"deleted everywhere":  {unlisted: "1 2 3 4"},
 		"one right size":      {short: "1 2"},
 	} {
 		for _, replace := range []bool{false, true} {
@@ -46,6 +49,9 @@ func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 				CheckSizes: func(context.Context) (members []repair.Checked, _ error) {
 					for id := range strings.FieldsSeq(c.short) {
 						members = append(members, repair.Checked{Node: id, Done: true, Unhealed: []string{"k"}})
+					}
+					for id := range strings.FieldsSeq(c.unlisted) {
+						members = append(members, repair.Checked{Node: id, Done: true, Missing: []string{"k"}})
 					}
 					return members, nil
 				},

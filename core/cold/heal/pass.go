@@ -19,15 +19,18 @@ const (
 type Pass struct {
 	Read, Of int // objects
 	Healed   int
-	Unhealed []string // the first keys of needed copies that are still damaged or unreadable
+	Unhealed []string // the first keys of needed copies that are still damaged, unreadable or missing
 	Done     bool
 	Err      error // why the pass has ended early
 }
 
+// Refill fetches the copies that the disk lacks, and calls found with the outcome for each.
+type Refill func(ctx context.Context, found func(key string, fetched bool)) error
+
 // CheckNow reads all objects once, without regard to the schedule, and returns at once with the progress. A caller polls
 // with the same run. A new run makes the pass begin again, so that it covers all damage from before the first call.
-// Only needed objects count as unhealed. The pass ends when the Healer is closed.
-func (p *Patrol) CheckNow(run string, needed func(key string) bool) Pass {
+// Only needed objects count as unhealed. The last step is refill, unless it is nil. The pass ends when the Healer is closed.
+func (p *Patrol) CheckNow(run string, needed func(key string) bool, refill Refill) Pass {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !slices.Contains(p.runs, run) {
@@ -40,7 +43,7 @@ func (p *Patrol) CheckNow(run string, needed func(key string) bool) Pass {
 		p.pass, p.cancel = pass, cancel
 		s.mu.Lock()
 		if pass.Err = ctx.Err(); pass.Err == nil {
-			s.running.Go(func() { p.hurry(ctx, pass, needed) })
+			s.running.Go(func() { p.hurry(ctx, pass, needed, refill) })
 		}
 		pass.Done = pass.Err != nil
 		s.mu.Unlock()
@@ -50,11 +53,22 @@ func (p *Patrol) CheckNow(run string, needed func(key string) bool) Pass {
 	return pass
 }
 
-func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool) {
+func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool, refill Refill) {
 	update := func(change func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		change()
+	}
+	count := func(key string, healed, bad bool) {
+		update(func() {
+			pass.Read++
+			pass.Of = max(pass.Of, pass.Read)
+			if healed {
+				pass.Healed++
+			} else if bad && len(pass.Unhealed) < maxUnhealed {
+				pass.Unhealed = append(pass.Unhealed, key)
+			}
+		})
 	}
 	each := func(visit func(coldobject.ID, objstore.Object)) error {
 		for object, err := range p.options.Objects.List(ctx, "") {
@@ -74,16 +88,11 @@ func (p *Patrol) hurry(ctx context.Context, pass *Pass, needed func(string) bool
 			bad := err != nil && !errors.Is(err, objstore.ErrNotFound) && !errors.Is(err, formats.ErrNewer)
 			healed := bad && p.options.Healer.Restore(ctx, object.Key)
 			bad = bad && needed(object.Key)
-			update(func() {
-				pass.Read++
-				pass.Of = max(pass.Of, pass.Read)
-				if healed {
-					pass.Healed++
-				} else if bad && len(pass.Unhealed) < maxUnhealed {
-					pass.Unhealed = append(pass.Unhealed, object.Key)
-				}
-			})
+			count(object.Key, healed, bad)
 		})
+	}
+	if err == nil && refill != nil {
+		err = refill(ctx, func(key string, fetched bool) { count(key, fetched, !fetched) })
 	}
 	update(func() { pass.Done, pass.Err = true, err })
 }

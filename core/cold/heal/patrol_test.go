@@ -126,11 +126,11 @@ func TestCheckNowHealsOrLists(t *testing.T) {
 			a, all := c.members[0], func(string) bool { return true }
 			p := heal.NewPatrol(heal.PatrolOptions{Objects: a.disk, Healer: a.Store})
 			finish := func(run string) heal.Pass {
-				if p.CheckNow(run, all).Done {
+				if p.CheckNow(run, all, nil).Done {
 					t.Errorf("run %s was answered by an earlier pass", run)
 				}
 				time.Sleep(time.Second)
-				return p.CheckNow(run, all)
+				return p.CheckNow(run, all, nil)
 			}
 			if s := finish("a"); !s.Done || s.Read != 1 || s.Healed != healed || len(s.Unhealed) != 1-healed || a.has(t, c.key, c.content) != (healed == 1) {
 				t.Errorf("first pass: %+v", s)

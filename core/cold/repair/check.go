@@ -22,4 +22,6 @@ type Checked struct {
 	Healed int `json:"healed"`
 	// Unhealed has the keys of copies that are still bad. It may leave some out if there are over MaxSuspects.
 	Unhealed []string `json:"unhealed,omitempty"`
+	// Missing has the first keys of the absent copies that a comparison of sizes did not fetch. A full check has them in Unhealed.
+	Missing []string `json:"missing,omitempty"`
 }

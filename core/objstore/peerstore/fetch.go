@@ -245,6 +245,18 @@ func (m *Mirror) failed(h *inventory, r fetchResult) {
 	}
 }
 
+// Fetch gets a copy from a peer now, unless the local store has one. It may run in addition to MirrorOptions.Fetches.
+// If the object is deleted meanwhile, the copy stays until a scan lists the local store.
+func (m *Mirror) Fetch(ctx context.Context, key string) error {
+	r := m.fetch(ctx, want{key: key})
+	if r.err != nil {
+		m.count.Failures.Add(1)
+		return r.err
+	}
+	m.count.fetch(r.bytes)
+	return nil
+}
+
 // fetch downloads an object, verifies it, and stores it locally.
 func (m *Mirror) fetch(ctx context.Context, w want) fetchResult {
 	if err := m.find(ctx, w.key); !errors.Is(err, objstore.ErrNotFound) {
