@@ -115,6 +115,8 @@ export async function writeAnswer(stream: Stream, source: ReadableStream<Chunk> 
       if (!chunk) continue;
       // Follow-ups are named by their message's ID, so every page must get the same.
       if (messages && chunk.type === "start") (chunk as Fields).messageId = continues?.id ?? (chunk as Fields).messageId ?? answer;
+      // A page stops at an error, but streamText goes on. Its tools would run unseen, and again in a retry.
+      if (messages && chunk.type === "error") chunk.last = true;
       add(chunk);
       gate.add(chunk as Fields);
       if (chunk.last) {

@@ -80,6 +80,18 @@ test("the first text and the last chunk do not wait, and the others share an app
   assert.deepEqual([answer.result, answer.closed, answer.timers.size], ["done", "finish end", 0]);
 });
 
+test("with messages, an error ends the answer, so that no tool runs after it", async (t) => {
+  const chunks = [{ type: "error", errorText: "Malformed." }, { type: "tool-input-available", toolCallId: "c", toolName: "pay", input: {} }];
+  const answer = start(t, { messages: [] });
+  await answer.at(5, ...chunks);
+  assert.deepEqual([answer.result, answer.closed, answer.cancelled], ["done", "error", true]);
+
+  const released = start(t);
+  await released.at(5, ...chunks);
+  await released.end(6);
+  assert.equal(released.closed, "error tool-input-available end");
+});
+
 test("the first reasoning does not wait, nor does the first text after it, but a second text does", async (t) => {
   const answer = start(t);
   await answer.at(10, delta("r", "reasoning-delta"));
