@@ -12,7 +12,6 @@ import (
 
 	"ursula/core/base/backoff"
 	"ursula/core/base/formats"
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
@@ -74,7 +73,7 @@ func (g *Guard) watchRoots(ctx context.Context, id manifest.StoreIdentity) {
 		led := g.options.Groups.Led()
 		var due []uint32
 		for group := range uint32(h.groups.Count()) {
-			if len(led) > 0 && group == led[turn%len(led)] || g.obstacles.suspects(rootKey(group)) {
+			if len(led) > 0 && group == led[turn%len(led)] || g.obstacles.suspects(manifest.RootKey(group)) {
 				due = append(due, group)
 			}
 		}
@@ -90,7 +89,7 @@ func (g *Guard) checkRoots(ctx context.Context, h history, groups []uint32) {
 	beat, err := h.heartbeat(ctx)
 	g.obstacles.note(g.options.Log, manifest.HeartbeatKey, err)
 	for _, group := range groups {
-		g.obstacles.note(g.options.Log, rootKey(group), h.checkForStart(ctx, group, beat))
+		g.obstacles.note(g.options.Log, manifest.RootKey(group), h.checkForStart(ctx, group, beat))
 	}
 }
 
@@ -114,5 +113,3 @@ func (h history) checkForStart(ctx context.Context, group uint32, beat manifest.
 	}
 	return h.compare(ctx, root, status)
 }
-
-func rootKey(group uint32) string { return coldobject.Prefix(group) + "root.json" }

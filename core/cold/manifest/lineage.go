@@ -137,7 +137,7 @@ func (l Lineage) CheckRoot(r *Root) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s (term %d, log index %d) is from a history that this data directory does not have",
-		ErrBehind, rootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
+		ErrBehind, RootKey(r.Group), r.Term, max(r.Applied, r.Lineage.Head().Last))
 }
 
 // CheckConfirmed checks that l reaches the log index that the heartbeat reports for a group (GroupStatus.Confirmed).

@@ -70,7 +70,7 @@ func IsStoreKey(key string) bool {
 func (id StoreIdentity) FirstKeys() []string {
 	keys := []string{IdentityKey, HeartbeatKey}
 	for group := range uint32(id.Groups) {
-		keys = append(keys, rootKey(group))
+		keys = append(keys, RootKey(group))
 	}
 	return keys
 }

@@ -68,12 +68,13 @@ func (r *Root) AsCheckpointed() *Root {
 	return &was
 }
 
-func rootKey(group uint32) string { return coldobject.Prefix(group) + "root.json" }
+// RootKey returns the key of a group's root.
+func RootKey(group uint32) string { return coldobject.Prefix(group) + "root.json" }
 
 // ParseRootKey returns the group of a root's key. ok is false for any other key.
 func ParseRootKey(key string) (group uint32, ok bool) {
 	number, err := strconv.ParseUint(strings.TrimSuffix(strings.TrimPrefix(key, "g"), "/root.json"), 10, 32)
-	return uint32(number), err == nil && rootKey(uint32(number)) == key
+	return uint32(number), err == nil && RootKey(uint32(number)) == key
 }
 
 // ReadRoot returns a group's current root. The error wraps objstore.ErrNotFound if there is none, and ErrDamaged if it
@@ -85,12 +86,12 @@ func ReadRoot(ctx context.Context, b objstore.Conditional, group uint32) (*Root,
 
 func readRoot(ctx context.Context, b objstore.Conditional, group uint32) (*Root, objstore.Version, error) {
 	r := new(Root)
-	version, err := readDocument(ctx, b, rootKey(group), MaxRoot, r)
+	version, err := readDocument(ctx, b, RootKey(group), MaxRoot, r)
 	if err != nil {
 		return nil, "", err
 	}
 	if r.Group != group {
-		return nil, "", fmt.Errorf("%w: %s is the root of group %d", ErrDamaged, rootKey(group), r.Group)
+		return nil, "", fmt.Errorf("%w: %s is the root of group %d", ErrDamaged, RootKey(group), r.Group)
 	}
 	return r, version, nil
 }
@@ -101,7 +102,7 @@ func (r *Root) encode() ([]byte, error) {
 		err = fmt.Errorf("it has %d bytes, and %d are allowed", len(data), MaxRoot)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", rootKey(r.Group), err)
+		return nil, fmt.Errorf("encode %s: %w", RootKey(r.Group), err)
 	}
 	return data, nil
 }
@@ -222,7 +223,7 @@ func (w *Writer) replace(ctx context.Context, content func() Root) error {
 
 func (w *Writer) encode(r *Root) ([]byte, error) {
 	if r.Applied < w.stored.Applied {
-		return nil, fmt.Errorf("%w: %s is of log index %d, and this node has %d", ErrBehind, rootKey(w.group), w.stored.Applied, r.Applied)
+		return nil, fmt.Errorf("%w: %s is of log index %d, and this node has %d", ErrBehind, RootKey(w.group), w.stored.Applied, r.Applied)
 	}
 	return r.encode()
 }
@@ -230,7 +231,7 @@ func (w *Writer) encode(r *Root) ([]byte, error) {
 func (w *Writer) put(ctx context.Context, r *Root, data []byte) error {
 	invariants.Check(r.Epoch > w.stored.Epoch || r.Epoch == w.stored.Epoch && r.Term >= w.stored.Term,
 		"a root never replaces one of a later epoch or term")
-	version, err := putNext(ctx, w.objects, rootKey(w.group), w.version, data)
+	version, err := putNext(ctx, w.objects, RootKey(w.group), w.version, data)
 	if err == nil {
 		w.stored, w.version = *r, version
 	}
@@ -242,7 +243,7 @@ func (w *Writer) reload(ctx context.Context) error {
 	r, version, err := readRoot(ctx, w.objects, w.group)
 	switch {
 	case errors.Is(err, objstore.ErrNotFound) && w.stopped == nil && w.stored.Applied > 0:
-		return fmt.Errorf("%s is gone: the store may be an older copy", rootKey(w.group))
+		return fmt.Errorf("%s is gone: the store may be an older copy", RootKey(w.group))
 	case errors.Is(err, objstore.ErrNotFound):
 		w.stored, w.version = Root{}, ""
 		return nil
@@ -251,7 +252,7 @@ func (w *Writer) reload(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	if err := w.store.mayReplace(rootKey(w.group), w.term, r.Store, r.Epoch, r.Term); err != nil {
+	if err := w.store.mayReplace(RootKey(w.group), w.term, r.Store, r.Epoch, r.Term); err != nil {
 		return err
 	}
 	if r.Epoch < w.store.Epoch {
@@ -265,7 +266,7 @@ func (w *Writer) reload(ctx context.Context) error {
 		}
 	}
 	if w.stopped == nil && r.Applied < w.stored.Applied {
-		return fmt.Errorf("%s went back from log index %d to %d: the store may be an older copy", rootKey(w.group), w.stored.Applied, r.Applied)
+		return fmt.Errorf("%s went back from log index %d to %d: the store may be an older copy", RootKey(w.group), w.stored.Applied, r.Applied)
 	}
 	w.stored, w.version = *r, version
 	return nil
