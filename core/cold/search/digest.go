@@ -17,7 +17,7 @@ const maxAttempts = 16
 // verdict is what a stream's digest proves.
 type verdict struct {
 	claims []claim
-	// refuted says that bytes with a proof by key or term were among those that contradict the digest.
+	// refuted says that bytes with a proof by key were among those that contradict the digest.
 	refuted bool
 }
 

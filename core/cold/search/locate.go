@@ -113,18 +113,3 @@ func (t *target) claimsOf(w *witness, byObject map[coldobject.ID][]*stored, with
 	}
 	return claims
 }
-
-// claimsByTerm returns the wanted parts of the ranges that the leaderships of the lost objects have written.
-func (t *target) claimsByTerm(ranges []*stored) (claims []claim) {
-	for _, s := range ranges {
-		for _, x := range t.extents[len(t.extents)-len(t.wanted.after(s.entry.From)):] { // one extent for each interval
-			if x.from >= s.entry.To {
-				break
-			}
-			if s.id != x.object && s.place.sameRun(t.Origin, x.object, s.id) {
-				claims = append(claims, claim{x.clip(s.interval()), s, ByTerm})
-			}
-		}
-	}
-	return claims
-}

@@ -154,7 +154,7 @@ func (q *query) target(name stream.Name, id uint64) *target {
 	return nil
 }
 
-// find tries the proofs in turn. A digest comes before those by number, because it may refute them.
+// find tries the proofs in turn. A digest comes before the key, because it may refute that.
 func (q *query) find(ctx context.Context, w *Want) ([]Found, error) {
 	t := q.target(w.Name, w.ID)
 	r := &result{chunks: &q.chunks, missing: intervals{{w.From, w.To}}}
@@ -175,18 +175,14 @@ func (q *query) find(ctx context.Context, w *Want) ([]Found, error) {
 		return nil, err
 	}
 	all := slices.Concat(t.located, t.scanned)
-	byTerm := t.claimsByTerm(all)
-	second, err := t.second.get(ctx, func() (*verdict, error) { return q.checkDigest(ctx, t, all, slices.Concat(t.claims, byTerm)) })
+	second, err := t.second.get(ctx, func() (*verdict, error) { return q.checkDigest(ctx, t, all, t.claims) })
 	if err == nil {
 		err = r.take(ctx, second.claims, ByDigest)
-	}
-	if err == nil && !first.refuted && !second.refuted {
-		err = r.take(ctx, byTerm, ByTerm)
 	}
 	if err == nil {
 		proven := slices.Concat(first.claims, second.claims)
 		if !first.refuted && !second.refuted {
-			proven = slices.Concat(proven, t.claims, byTerm)
+			proven = slices.Concat(proven, t.claims)
 		}
 		r.noteUnproven(all, proven)
 	}

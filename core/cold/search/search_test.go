@@ -171,13 +171,13 @@ func TestTheDigestRefutesAKey(t *testing.T) {
 	ours(t).add(name, a).flush().expect(name, "", other)
 }
 
-func TestATermProvesOnlyObjectsOfTheSameLeader(t *testing.T) {
-	for first, want := range map[uint64]string{random: "150-200 term", counted: ""} {
+// After a rollback, another leader may have had the same term, and nearby numbers.
+func TestATermProvesNothing(t *testing.T) {
+	for _, first := range []uint64{random, counted} {
 		h := begin(t, "ours", "leader", first).add("v1/other", a).backUp().add(name, a).flush()
 		trimmed := coldobject.ID{Object: h.next - 1}.Key()
 		garbage := h.add(name, b).flush().copy(func(key string) bool { return key != trimmed })
-		h.trim(150).compact().expect(name, want, garbage)
-		h.lead(3, "next").compact().expect(name, "", garbage) // a rollback may have cut term 2 short
+		h.trim(150).compact().expect(name, "", garbage)
 	}
 }
 

@@ -219,15 +219,6 @@ func (s *survey) sameObject(o *Origin, id coldobject.ID) bool {
 // hasRandomNumber reports whether an object's leadership has begun to count at a random number. Up to release 0.6 it began at 0.
 func hasRandomNumber(id coldobject.ID) bool { return id.Object%(1<<stream.ObjectTermShift) >= 1<<22 }
 
-// runLength is the greatest distance between two numbers that count as those of one leadership.
-const runLength = 1 << 14
-
-// sameRun reports whether the leadership that wrote an object of the origin has also written another one in the place.
-func (s *survey) sameRun(o *Origin, ours, other coldobject.ID) bool {
-	return leadershipOf(ours) == leadershipOf(other) && s.sameLeader(o, ours) && hasRandomNumber(ours) &&
-		max(ours.Object, other.Object)-min(ours.Object, other.Object) <= runLength
-}
-
 // conditional lets package manifest read the documents of any store.
 func conditional(s objstore.Store) objstore.Conditional {
 	if c, ok := s.(objstore.Conditional); ok {

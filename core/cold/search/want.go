@@ -85,8 +85,6 @@ const (
 	ByDigest Proof = "digest"
 	// ByKey means that the object is a copy of the one that the state refers to.
 	ByKey Proof = "key"
-	// ByTerm means that the leadership which wrote the lost object has also written this one.
-	ByTerm Proof = "term"
 )
 
 // Found is a part of a want. It may begin or end inside a record.
