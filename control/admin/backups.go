@@ -20,7 +20,7 @@ type Backups interface {
 	Backups(ctx context.Context) ([]Backup, error)
 	CheckedBackups(ctx context.Context) ([]Backup, error)
 	CreateBackup(ctx context.Context, name, request string) error
-	CheckDeletion(ctx context.Context, name string) error
+	DeleteUnlessLastCopy(ctx context.Context, name string) error
 	DeleteBackup(ctx context.Context, name string) error
 }
 
@@ -62,12 +62,11 @@ func (h *handler) createBackup(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *handler) deleteBackup(w http.ResponseWriter, r *http.Request) error {
-	if !acceptsLoss(r) {
-		if err := h.backups.CheckDeletion(r.Context(), r.PathValue("name")); err != nil {
-			return err
-		}
+	remove := h.backups.DeleteUnlessLastCopy
+	if acceptsLoss(r) {
+		remove = h.backups.DeleteBackup
 	}
-	if err := h.backups.DeleteBackup(r.Context(), r.PathValue("name")); err != nil {
+	if err := remove(r.Context(), r.PathValue("name")); err != nil {
 		return err
 	}
 	w.WriteHeader(http.StatusAccepted)

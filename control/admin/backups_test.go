@@ -67,4 +67,6 @@ func TestBackups(t *testing.T) {
 	}
 }
 
-func (s *shelf) CheckDeletion(context.Context, string) error { return nil }
+func (s *shelf) DeleteUnlessLastCopy(ctx context.Context, name string) error {
+	return s.DeleteBackup(ctx, name)
+}

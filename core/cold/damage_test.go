@@ -214,20 +214,7 @@ func TestARottenBackupIsNoOtherCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer func() { w.stop() }()
-		w.create("v1/victim", marker)
-		w.create("v1/monday", "x")
-		w.create("v1/tuesday", "y")
-		pass(time.Minute)
-		var places []string
-		for _, day := range []string{"monday", "tuesday"} {
-			w.backUp(day)
-			pass(time.Minute)
-			places = append(places, w.placeOf("v1/victim"))
-			w.delete(stream.Name("v1/" + day))
-			w.scrub(t) // moves the victim to a new object
-		}
-		w.group.do(*cold.DamageNote{Damage: w.rot(t, w.placeOf("v1/victim"))}.Add())
-		pass(time.Minute)
+		places := w.rotAfterTwoBackups(t)
 		backups := &backup.Manager{Groups: oneGroup{w.group}, Store: w.store}
 		if err := backups.CheckDeletion(t.Context(), "monday"); err != nil {
 			t.Errorf("with another good copy: %v", err)
@@ -235,6 +222,49 @@ func TestARottenBackupIsNoOtherCopy(t *testing.T) {
 		w.rot(t, places[1])
 		if err := backups.CheckDeletion(t.Context(), "monday"); !errors.Is(err, audit.ErrLastCopy) {
 			t.Errorf("with another copy that is rotten: %v", err)
+		}
+	})
+}
+
+// rotAfterTwoBackups damages a stream, and returns the keys of its copies in the backups monday and tuesday.
+func (w *world) rotAfterTwoBackups(t *testing.T) (places []string) {
+	w.create("v1/victim", marker)
+	w.create("v1/monday", "x")
+	w.create("v1/tuesday", "y")
+	pass(time.Minute)
+	for _, day := range []string{"monday", "tuesday"} {
+		w.backUp(day)
+		pass(time.Minute)
+		places = append(places, w.placeOf("v1/victim"))
+		w.delete(stream.Name("v1/" + day))
+		w.scrub(t) // moves the victim to a new object
+	}
+	w.group.do(*cold.DamageNote{Damage: w.rot(t, w.placeOf("v1/victim"))}.Add())
+	pass(time.Minute)
+	return places
+}
+
+// slowCommits lets all callers finish their reads before one of them commits.
+type slowCommits struct{ oneGroup }
+
+func (g slowCommits) Commit(ctx context.Context, group uint32, c *stream.Command) error {
+	time.Sleep(time.Minute)
+	return g.oneGroup.Commit(ctx, group, c)
+}
+
+func TestTwoDeletionsDoNotCountOnEachOthersCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer func() { w.stop() }()
+		w.rotAfterTwoBackups(t)
+		results := make(chan error)
+		for _, day := range []string{"monday", "tuesday"} {
+			node := &backup.Manager{Groups: slowCommits{oneGroup{w.group}}, Store: w.store, Kick: func() {}}
+			go func() { results <- node.DeleteUnlessLastCopy(t.Context(), day) }()
+			time.Sleep(time.Second)
+		}
+		if first, second := <-results, <-results; first != nil || !errors.Is(second, audit.ErrLastCopy) {
+			t.Errorf("the deletions returned %v and %v, want success and a refusal", first, second)
 		}
 	})
 }

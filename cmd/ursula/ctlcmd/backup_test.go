@@ -126,4 +126,6 @@ func TestBackupListShowsTheCheckOfTheStore(t *testing.T) {
 	}
 }
 
-func (s *slow) CheckDeletion(context.Context, string) error { return nil }
+func (s *slow) DeleteUnlessLastCopy(ctx context.Context, name string) error {
+	return s.DeleteBackup(ctx, name)
+}

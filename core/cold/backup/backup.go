@@ -213,7 +213,7 @@ func (m *Manager) CreateBackup(ctx context.Context, name, request string) error 
 	if slices.ContainsFunc(all, func(s Status) bool { return s.Name == name && s.Request != request }) {
 		return exists
 	}
-	err = m.update(ctx, name, func(note cold.BackupNote) (cold.BackupNote, error) {
+	err = m.update(ctx, name, nil, func(note cold.BackupNote) (cold.BackupNote, error) {
 		if note.Version != 0 && note.BackupID != id {
 			return note, exists
 		}
@@ -229,66 +229,10 @@ func (m *Manager) CreateBackup(ctx context.Context, name, request string) error 
 	} else if !errors.Is(err, exists) {
 		return err // the caller may repeat the request
 	}
-	if failed := m.markGone(ctx, name, request); failed != nil {
+	if failed := m.update(ctx, name, nil, markGone(request)); failed != nil {
 		return fmt.Errorf("%w; a partial backup may remain until you delete %s: %v", err, name, failed)
 	}
 	return err
-}
-
-// DeleteBackup asks the leaders of all groups to delete their parts of a backup. It does so by marking the backup's
-// note in each group as Gone. It returns once all notes are marked, without waiting for the deletions. It does not
-// affect a backup whose creation begins meanwhile.
-func (m *Manager) DeleteBackup(ctx context.Context, name string) error {
-	all, err := m.Backups(ctx)
-	if err != nil {
-		return err
-	}
-	var requests []string // several, if members of an earlier release have each created a part of the notes
-	for _, s := range all {
-		if id := (manifest.BackupID{Name: s.Name, Request: s.Request}); s.Name == name && deletion.IsSaved(id) {
-			return m.markAllGone(ctx, id) // not all groups may have adopted it
-		} else if s.Name == name {
-			requests = append(requests, s.Request)
-		}
-	}
-	if len(requests) == 0 {
-		return m.deleteUnnoted(ctx, name)
-	}
-	return m.markGone(ctx, name, requests...)
-}
-
-// deleteUnnoted deletes the oldest backup with the given name that is in the store but has no notes. It too keeps objects.
-func (m *Manager) deleteUnnoted(ctx context.Context, name string) error {
-	if m.Store != nil {
-		stored, err := manifest.Backups(ctx, m.Store, 1)
-		if err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(stored, func(id manifest.BackupID) bool { return id.Name == name }); i >= 0 {
-			return m.markAllGone(ctx, stored[i])
-		}
-	}
-	return fmt.Errorf("%w: %s", manifest.ErrNoBackup, name)
-}
-
-// markAllGone is like markGone, but also writes a note in the groups that have none.
-func (m *Manager) markAllGone(ctx context.Context, id manifest.BackupID) error {
-	return m.update(ctx, id.Name, func(note cold.BackupNote) (cold.BackupNote, error) {
-		if note.Version == 0 || note.BackupID == id {
-			note.BackupID, note.Gone = id, true
-		}
-		return note, nil
-	})
-}
-
-// markGone marks the notes that the given requests have written under a name.
-func (m *Manager) markGone(ctx context.Context, name string, requests ...string) error {
-	return m.update(ctx, name, func(note cold.BackupNote) (cold.BackupNote, error) {
-		if note.Version != 0 && slices.Contains(requests, note.Request) {
-			note.Gone = true
-		}
-		return note, nil
-	})
 }
 
 // Keeps reports whether a group still needs its part of the given backup. That is so while the group has a note for
@@ -308,15 +252,20 @@ type change func(cold.BackupNote) (cold.BackupNote, error)
 const firstGroup = 0
 
 // update applies a change to the note of a backup in firstGroup, and then in all groups concurrently.
-func (m *Manager) update(ctx context.Context, name string, apply change) error {
+// If guard is not nil, the commit in firstGroup includes it, and a conflict there is returned.
+func (m *Manager) update(ctx context.Context, name string, guard *stream.MetadataBatch, apply change) (err error) {
 	do := func(ctx context.Context, group uint32) error {
 		for {
-			if err := m.updateGroup(ctx, group, name, apply); !errors.Is(err, stream.ErrMetadataConflict) {
+			if err := m.updateGroup(ctx, group, name, nil, apply); !errors.Is(err, stream.ErrMetadataConflict) {
 				return err
 			}
 		}
 	}
-	err := do(ctx, firstGroup)
+	if guard == nil {
+		err = do(ctx, firstGroup)
+	} else {
+		err = m.updateGroup(ctx, firstGroup, name, guard, apply)
+	}
 	if err == nil {
 		err = m.Groups.Each(ctx, func(ctx context.Context, group uint32) error {
 			if group == firstGroup {
@@ -334,7 +283,7 @@ func (m *Manager) update(ctx context.Context, name string, apply change) error {
 	return err
 }
 
-func (m *Manager) updateGroup(ctx context.Context, group uint32, name string, apply change) error {
+func (m *Manager) updateGroup(ctx context.Context, group uint32, name string, guard *stream.MetadataBatch, apply change) error {
 	notes, err := m.notes(ctx, group, cold.BackupNotes+name)
 	if err != nil {
 		return err
@@ -347,7 +296,12 @@ func (m *Manager) updateGroup(ctx context.Context, group uint32, name string, ap
 	if err != nil || after == before {
 		return err
 	}
-	return m.Groups.Commit(ctx, group, after.Command(after.Entry()))
+	c := after.Command(after.Entry())
+	if guard != nil {
+		c.Metadata.Checks = append(c.Metadata.Checks, guard.Checks...)
+		c.Metadata.Sets = append(c.Metadata.Sets, guard.Sets...)
+	}
+	return m.Groups.Commit(ctx, group, c)
 }
 
 // notes returns a group's backup notes whose keys have the given prefix.
