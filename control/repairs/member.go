@@ -10,18 +10,20 @@ import (
 	"ursula/core/cold/repair"
 	"ursula/core/cold/repair/leader"
 	"ursula/core/objstore"
+	"ursula/core/storage/datadir"
 )
 
 // Member implements admin.RepairMember for this node. It adds the node's stores to what its groups' leaders do.
 type Member struct {
 	*leader.Node
-	id     string
-	stores *stores.Manager
+	id        string
+	directory datadir.NodeIdentity
+	stores    *stores.Manager
 }
 
 // NewMember returns the member with an id.
-func NewMember(id string, o leader.Options, s *stores.Manager) *Member {
-	return &Member{leader.New(o), id, s}
+func NewMember(id string, directory datadir.NodeIdentity, o leader.Options, s *stores.Manager) *Member {
+	return &Member{leader.New(o), id, directory, s}
 }
 
 var errUnverified = errors.New("the node has not verified yet that the store is its cluster's")
@@ -38,6 +40,7 @@ func (m *Member) Reclaim(ctx context.Context) error {
 // Describe implements repair.Cluster. It lists this node's copies only.
 func (m *Member) Describe(ctx context.Context) (repair.Description, error) {
 	d, err := m.Node.Describe(ctx)
+	d.Cluster, d.Disks = m.directory.Cluster, []string{m.directory.Disk}
 	if d.Store = m.stores.Location(); m.stores.Peers != nil && !d.Store.Shared() {
 		d.Copies = append(d.Copies, repair.Copy{Node: m.id, Store: d.Store})
 	}

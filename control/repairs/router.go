@@ -140,6 +140,7 @@ func (r *Router) Describe(ctx context.Context) (repair.Description, error) {
 	})
 	for _, other := range theirs {
 		d.Groups, d.Copies = max(d.Groups, other.Groups), append(d.Copies, other.Copies...)
+		d.Disks = append(d.Disks, other.Disks...)
 	}
 	return d, nil
 }

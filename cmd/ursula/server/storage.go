@@ -138,7 +138,7 @@ func (s *storage) startRepairs(peers *repairs.Peers) admin.RepairMember {
 	if parts.Backups != nil {
 		own.Documents = s.stores.Claimable()
 	}
-	local := repairs.NewMember(s.config.Cluster.NodeID, own, s.stores)
+	local := repairs.NewMember(s.config.Cluster.NodeID, s.node.Directory().Identity(), own, s.stores)
 	router := repairs.NewRouter(local, groups, peers)
 	s.repairs.Store(router)
 	s.routes.repair.Set(admin.NewRepair(router, s.secret.Get, s.log))

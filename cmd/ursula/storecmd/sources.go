@@ -5,13 +5,17 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"ursula/cmd/ursula/coldstore"
+	"ursula/control/stores"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/objstore"
+	"ursula/core/storage/datadir"
+	"ursula/core/storage/vfs"
 	"ursula/infra/aws/s3"
 )
 
@@ -45,7 +49,7 @@ func (l *sourceList) open(ctx context.Context, d repair.Description) []repair.So
 		if from.Shared() {
 			l.addS3(ctx, from, from.URL == d.Store.URL)
 		} else {
-			l.addDirectory(ctx, from)
+			l.addDirectory(ctx, from, d)
 		}
 	}
 	return l.sources
@@ -58,16 +62,26 @@ func (l *sourceList) add(s repair.Source, store objstore.Store, err error) {
 	l.sources = append(l.sources, s)
 }
 
-func (l *sourceList) addDirectory(ctx context.Context, d coldstore.Description) {
+func (l *sourceList) addDirectory(ctx context.Context, d coldstore.Description, cluster repair.Description) {
 	_, dir, _ := d.Parse()
 	_, err := os.Stat(dir) // the store would look empty
 	var store coldstore.Store
 	if err == nil {
 		store, err = coldstore.OpenForReading(ctx, d)
 	}
-	if l.add(repair.Source{Name: d.String()}, store, err); err == nil {
+	if l.add(repair.Source{Name: d.String(), SameCluster: isLocalStoreOf(cluster, dir)}, store, err); err == nil {
 		l.opened = append(l.opened, store)
 	}
+}
+
+// isLocalStoreOf reports whether a store is in the data directory of one of a cluster's present or
+// former nodes, or in a copy of that.
+func isLocalStoreOf(cluster repair.Description, dir string) bool {
+	if filepath.Base(dir) != stores.LocalDir {
+		return false
+	}
+	id, err := datadir.Inspect(vfs.OS{}, filepath.Join(dir, ".."))
+	return err == nil && (id.Cluster != "" && id.Cluster == cluster.Cluster || slices.Contains(cluster.Disks, id.Disk))
 }
 
 // addS3 adds a store and its old versions, unless they are there.

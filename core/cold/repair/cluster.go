@@ -76,6 +76,9 @@ const MaxSuspects = 500
 type Description struct {
 	Groups   int                    `json:"groups"`
 	Identity manifest.StoreIdentity `json:"identity"`
+	// Cluster and Disks are the IDs in the node.json of the members that answer. A standalone node has no Cluster.
+	Cluster string   `json:"cluster,omitempty"`
+	Disks   []string `json:"disks,omitempty"`
 	// Store is the current store of the node that answers. It has no URL if it is in the data directory.
 	Store objstore.Location `json:"store"`
 	// Manifest is true if that store has checkpoints, and Unclaimed if it then lacks the identity.

@@ -21,9 +21,10 @@ type Source struct {
 	Name   string
 	Stores []objstore.Store // are only read
 	// Versions says that the objects are from different times. There is a store for each version of a key.
-	Versions bool
-	Own      bool  // see search.Place
-	Err      error // why it could not be opened
+	Versions    bool
+	Own         bool  // see search.Place
+	SameCluster bool  // see search.Place
+	Err         error // why it could not be opened
 }
 
 // maxFailures is the number of failed reads in a row after which a source is given up.
@@ -144,8 +145,13 @@ func (s *sources) finder() *finder {
 		for i, store := range each.Stores {
 			w := watched{store, each, i}
 			f.places = append(f.places, search.Place{
-				Name: each.Name, Store: w, Own: each.Own, Mixed: each.Versions, Namesake: w.isNamesake,
-				Unproven: func() { each.unproven.Store(true) },
+				Name:        each.Name,
+				Store:       w,
+				Own:         each.Own,
+				SameCluster: each.SameCluster,
+				Mixed:       each.Versions,
+				Namesake:    w.isNamesake,
+				Unproven:    func() { each.unproven.Store(true) },
 			})
 		}
 	}

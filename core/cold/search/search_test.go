@@ -206,9 +206,11 @@ func TestSameObject(t *testing.T) {
 		own.Own = true
 		rolledBack := begin(t, "ours", "before", first).add(name, x).backUp().copy(nil)
 		rolledBack.Own = true
-		s := search.New(h.backUp().copy(nil), own, identified, h.copy(onlyObjects), rolledBack, begin(t, "other", "theirs", first).copy(nil))
+		disk := h.copy(onlyObjects)
+		disk.SameCluster = true
+		s := search.New(h.backUp().copy(nil), own, identified, disk, h.copy(onlyObjects), rolledBack, begin(t, "other", "theirs", first).copy(nil))
 		w := h.wants(name)[0]
-		for place, want := range []bool{true, true, first == random, false, false, false} {
+		for place, want := range []bool{true, true, first == random, first == random, false, false, false} {
 			if got, err := s.SameObject(t.Context(), place, w.Origin, w.Object.PrivateKey()); got != want || err != nil {
 				t.Errorf("%s in place %d: %v, %v", w.Object.Key(), place, got, err)
 			}

@@ -213,7 +213,8 @@ func (s *survey) sameObject(o *Origin, id coldobject.ID) bool {
 	case s.Own, s.sameLeader(o, id):
 		return true
 	}
-	return o != nil && s.id.Store != "" && (s.id.Store == o.Store || s.id.Store == o.Parent) && hasRandomNumber(id)
+	return o != nil && hasRandomNumber(id) &&
+		(s.SameCluster || s.id.Store != "" && (s.id.Store == o.Store || s.id.Store == o.Parent))
 }
 
 // hasRandomNumber reports whether an object's leadership has begun to count at a random number. Up to release 0.6 it began at 0.

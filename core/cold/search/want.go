@@ -65,6 +65,9 @@ type Place struct {
 	// Own says that the cluster itself has used the store: it is its current or a former store, their old versions, or a
 	// node's directory. Such a place needs no identity.
 	Own bool
+	// SameCluster says that the place is in a data directory of the cluster, or in a copy of one.
+	// Such a store has no identity, and this takes its place.
+	SameCluster bool
 	// Mixed says that the objects are from different times, as old versions are, so that its checkpoints may mean others.
 	// The places with the other versions of its keys have the same Name.
 	Mixed bool
