@@ -22,6 +22,9 @@ var (
 	ErrNotFound = errors.New("object not found")
 	// ErrUnavailable means that the request failed; the object may exist.
 	ErrUnavailable = errors.New("object store is unavailable")
+	// ErrNoCopyInReach accompanies ErrUnavailable if this node's copy is missing or damaged, no peer has
+	// delivered a good one, and some peer has failed to answer. It proves no loss.
+	ErrNoCopyInReach = errors.New("no good copy is within reach")
 	// ErrNotCached says that a read with a context of CachedOnly would have had to ask the store.
 	ErrNotCached = errors.New("object is not cached")
 	// ErrTooLarge says that an object has more bytes than the caller accepts.

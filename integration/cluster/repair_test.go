@@ -42,7 +42,11 @@ func (p *patient) try(args ...string) (string, error) {
 	} else {
 		args = slices.Concat(args, []string{"--from", p.Store.Bucket.URL}, p.Store.Bucket.Flags)
 	}
-	out, err := harness.TryCommand(p.t.Context(), p.Store.Bucket.Env, args...)
+	var env []string
+	if p.Store != nil {
+		env = p.Store.Bucket.Env
+	}
+	out, err := harness.TryCommand(p.t.Context(), env, args...)
 	p.t.Logf("%s:\n%s", args[1:3], out)
 	return out, err
 }

@@ -7,13 +7,11 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"ursula/cmd/ursula/config"
 	"ursula/cmd/ursula/usage"
-	"ursula/control/admin"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/repair"
 	"ursula/core/restore"
@@ -71,28 +69,12 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 		if err != nil && cmd.Context().Err() != nil {
 			err = errors.New("interrupted; repeat the command to continue")
 		}
-		return p.end(summary, adviseOnSilentMembers(cmd.Context(), list.cluster, err))
+		return p.end(summary, err)
 	}
 	cmd.Flags().StringArrayVar(&from, "from", nil, "a further `store` to search, such as a copied backup: s3://BUCKET/PREFIX or dir:PATH of a store or data directory; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "read the copies and predict the result, but change nothing")
 	config.AddStoreFlags(cmd.Flags())
 	return cmd
-}
-
-// adviseOnSilentMembers adds advice to a repair's error if members with objects on their own disks
-// do not answer. While one may have an object, the others cannot say that it is missing.
-func adviseOnSilentMembers(ctx context.Context, c repair.Cluster, err error) error {
-	if !errors.Is(err, admin.ErrUnavailable) {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-	defer cancel()
-	d, failed := c.Describe(ctx)
-	if failed != nil || d.Store.Shared() || len(d.Unreachable) == 0 {
-		return err
-	}
-	return fmt.Errorf("%w\nmembers that do not answer may have objects that the others lack: %s. "+
-		"Start, remove or replace them, and repeat the command (docs/operate/lost-objects.md)", err, strings.Join(d.Unreachable, ", "))
 }
 
 func checkObjectKeys(_ *cobra.Command, keys []string) error {
@@ -146,6 +128,10 @@ func (p repairPrinter) event(e repair.Event) {
 	if p.dryRun {
 		repaired = "would repair:"
 	}
+	lost := "lost:"
+	if e.Unreachable {
+		lost = "unreachable:"
+	}
 	switch e.Kind {
 	case repair.PutBack:
 		fmt.Fprintf(p.out, "%s %s, from %s\n", repaired, e.Key, e.Source)
@@ -158,13 +144,13 @@ func (p repairPrinter) event(e repair.Event) {
 	case repair.NotNeeded:
 		fmt.Fprintf(p.out, "not repaired: nothing needs %s; the nodes delete it after the grace period, or ursula ctl scrub does now\n", e.Key)
 	case repair.LostBytes:
-		fmt.Fprintf(p.out, "lost: %s\n", describeSpan(e))
+		fmt.Fprintf(p.out, "%s %s\n", lost, describeSpan(e))
 	case repair.LostObject:
 		if len(e.Backups) == 0 {
-			fmt.Fprintf(p.out, "lost: %s, which a restore needs\n", e.Key)
+			fmt.Fprintf(p.out, "%s %s, which a restore needs\n", lost, e.Key)
 		}
 		for _, backup := range e.Backups {
-			fmt.Fprintf(p.out, "lost: backup %s: %s\n", backup, e.Key)
+			fmt.Fprintf(p.out, "%s backup %s: %s\n", lost, backup, e.Key)
 		}
 	case repair.Searched:
 		if e.Err == nil {

@@ -47,7 +47,7 @@ func (r *repair) run(ctx context.Context) outcome {
 	case err != nil:
 		r.options.Log.Warn("the local copy of a cold object is damaged, and no good one is within reach", "key", r.key, "damage", fault, "err", err)
 		// Neither error is wrapped: readers would take the damage of one copy for that of the object.
-		return outcome{found: Damaged, err: fmt.Errorf("%w: %v; %v", objstore.ErrUnavailable, fault, err)}
+		return outcome{found: Damaged, err: fmt.Errorf("%w: %w: %v; %v", objstore.ErrUnavailable, objstore.ErrNoCopyInReach, fault, err)}
 	}
 	r.options.Log.Error("a cold object is damaged, and no member has a good copy", "key", r.key, "damage", fault)
 	if improved {

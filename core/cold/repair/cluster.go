@@ -122,6 +122,8 @@ type Object struct {
 	Key     string `json:"key"`
 	Size    int64  `json:"size,omitempty"`    // as it was written; 0 if the state does not know it
 	Damaged bool   `json:"damaged,omitempty"` // otherwise it is missing
+	// Unreachable says that a member which does not answer may still have a good copy.
+	Unreachable bool `json:"unreachable,omitempty"`
 
 	// The remaining fields say what needs the object.
 	Bytes   int64    `json:"bytes,omitempty"`   // of the group's streams
@@ -149,7 +151,8 @@ func (p *RangePage) Wants() []search.Want {
 // Range is the bytes [From, To) of a stream that a missing or damaged object has. It need not begin or end with a record.
 type Range struct {
 	search.Want
-	Key string `json:"key"` // of the object
+	Key         string `json:"key"`                   // the object's key
+	Unreachable bool   `json:"unreachable,omitempty"` // see Object
 
 	// FromOffset and ToOffset are the same positions as clients know them.
 	FromOffset string `json:"from_offset"`

@@ -32,6 +32,8 @@ type Event struct {
 	Bytes   int64
 	Backups []string
 	Err     error
+	// Unreachable qualifies LostBytes and LostObject: see Object.
+	Unreachable bool
 }
 
 // Span is a part of a stream, between two offsets as clients know them.

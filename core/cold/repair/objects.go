@@ -54,7 +54,7 @@ func reportLeft(ctx context.Context, g *group) error {
 		for _, o := range page.Objects {
 			streams = streams || o.Bytes > 0
 			if o.Root || len(o.Backups) > 0 {
-				g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups})
+				g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups, Unreachable: o.Unreachable})
 			}
 		}
 		return nil
@@ -80,7 +80,7 @@ func (g *group) rootName() string { return fmt.Sprint("the checkpoint of group "
 // reportUnlessRenewable predicts the fate of an object without a copy. Only a backup cannot do without it.
 func (g *group) reportUnlessRenewable(o Object) {
 	if len(o.Backups) > 0 {
-		g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups})
+		g.report(Event{Kind: LostObject, Key: o.Key, Backups: o.Backups, Unreachable: o.Unreachable})
 	}
 }
 

@@ -192,9 +192,10 @@ type spans struct {
 }
 
 func (s *spans) add(in *Range, from, to uint64, source string) {
-	if e := &s.pending; e.Span.Name != string(in.Name) || s.id != in.ID || s.end != from || e.Source != source {
+	if e := &s.pending; e.Span.Name != string(in.Name) || s.id != in.ID || s.end != from || e.Source != source ||
+		e.Unreachable != in.Unreachable {
 		s.flush()
-		*e = Event{Kind: s.kind, Key: in.Key, Source: source, Span: Span{Name: string(in.Name), From: in.offsetAt(from)}}
+		*e = Event{Kind: s.kind, Key: in.Key, Source: source, Unreachable: in.Unreachable, Span: Span{Name: string(in.Name), From: in.offsetAt(from)}}
 	}
 	s.pending.Span.To, s.id, s.end = in.offsetAt(to), in.ID, to
 	s.pending.Bytes += int64(to - from)

@@ -124,8 +124,10 @@ func readAnywhere[T any](ctx context.Context, b *Store, key string, dst []byte,
 		return own, local
 	case ctx.Err() != nil:
 		return own, fmt.Errorf("get %s: %w", key, ctx.Err())
-	case errors.Is(local, objstore.ErrNotFound):
+	case errors.Is(local, objstore.ErrNotFound) && errors.Is(err, objstore.ErrNotFound):
 		return theirs, err
+	case errors.Is(local, objstore.ErrNotFound):
+		return theirs, fmt.Errorf("%w: %w", objstore.ErrNoCopyInReach, err)
 	case errors.Is(err, objstore.ErrNotFound):
 		return theirs, fmt.Errorf("get %s: %w", key, objstore.Unavailable(fmt.Errorf("no peer has it: %w", local)))
 	}

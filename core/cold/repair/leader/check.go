@@ -16,6 +16,9 @@ const (
 	intact condition = iota
 	missing
 	damaged
+	// unreachable means that only a member which does not answer may have a good copy. A repair does
+	// not wait for it, because a second proven copy does no harm.
+	unreachable
 )
 
 // readStep is how many bytes of an object's payload one request reads.
@@ -79,6 +82,8 @@ func (n *Node) check(ctx context.Context, key string) (condition, error) {
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return missing, nil
+	case errors.Is(err, objstore.ErrNoCopyInReach):
+		return unreachable, nil
 	case cold.IsLost(err):
 		return damaged, nil
 	}
@@ -93,6 +98,8 @@ func (n *Node) probe(ctx context.Context, key string) (condition, error) {
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return missing, nil
+	case errors.Is(err, objstore.ErrNoCopyInReach):
+		return unreachable, nil
 	case err == nil && object.Size == 0:
 		return damaged, nil
 	}

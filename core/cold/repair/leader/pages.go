@@ -74,7 +74,9 @@ func (n *Node) Ranges(ctx context.Context, q repair.Query) (repair.RangePage, er
 		}
 		for _, r := range st.Ranges {
 			if lost[r.Object] {
-				page.Ranges = append(page.Ranges, rangeOf(g.ID(), st, r))
+				next := rangeOf(g.ID(), st, r)
+				next.Unreachable = s.lacking[next.Key].Unreachable
+				page.Ranges = append(page.Ranges, next)
 			}
 		}
 		return true

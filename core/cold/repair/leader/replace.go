@@ -109,7 +109,7 @@ func (m *mover) conditionOf(ctx context.Context, object uint64) (c condition, er
 // indexOf returns the index of a damaged object, or nil if that is lost too.
 func (m *mover) indexOf(ctx context.Context, object uint64) (*coldobject.Index, error) {
 	index, known := m.indexes[object]
-	if known || m.conditions[object] == missing {
+	if known || m.conditions[object] != damaged {
 		return index, nil
 	}
 	index, err := m.open(m.key(object)).index(ctx)
@@ -301,7 +301,7 @@ func (m *mover) place(ctx context.Context, p *plan, st *stream.Stored, each *pie
 
 // agrees reports whether a piece equals the bytes that are still readable in its place.
 func (m *mover) agrees(ctx context.Context, each *piece) (bool, error) {
-	if m.salvaging || m.conditions[each.in.Object] == missing {
+	if m.salvaging || m.conditions[each.in.Object] != damaged {
 		return true, nil
 	}
 	same, offset := true, each.in.Offset+each.from.Position-each.in.From.Position

@@ -106,7 +106,7 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 	}
 	if last := n.last(g); last != nil { // nothing else may know of the damage that it has found
 		for key, o := range last.lacking {
-			v.suspects[key] = v.suspects[key] || o.Damaged
+			v.suspects[key] = v.suspects[key] || o.Damaged || o.Unreachable
 		}
 	}
 	state := g.Freeze()
@@ -265,7 +265,7 @@ func (v *surveyor) examine(ctx context.Context, keys []string, parallel int, rea
 	}
 	for i, key := range keys {
 		if o := v.needed[key]; conditions[i] != intact {
-			o.Damaged = conditions[i] == damaged
+			o.Damaged, o.Unreachable = conditions[i] == damaged, conditions[i] == unreachable
 			v.found.lacking[key] = o
 		}
 	}
