@@ -14,7 +14,6 @@ import (
 	"ursula/control/placement"
 	"ursula/control/stores"
 	"ursula/core/cold/audit"
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore/observed"
 	"ursula/infra/otel"
@@ -128,7 +127,7 @@ func (m *Monitor) Health() placement.Health {
 		h.MissingObjects.Count = max(h.MissingObjects.Count, int64(s.Peers.Mirror().Stats().Lost))
 	}
 	if groups := s.Auditor.Roots(); len(groups) > 0 {
-		h.DamagedRoots = placement.Damage{Count: int64(len(groups)), First: coldobject.Prefix(groups[0]) + "root.json"}
+		h.DamagedRoots = placement.Damage{Count: int64(len(groups)), First: manifest.RootKey(groups[0])}
 	}
 	return h
 }

@@ -71,8 +71,7 @@ func (e *unreadable) Unwrap() error { return e.err }
 
 // IsLost reports whether err means that data is damaged or missing, so that a retry would fail too.
 func IsLost(err error) bool {
-	damage := (*coldobject.CorruptionError)(nil)
-	return errors.As(err, &damage) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
+	return coldobject.IsCorrupt(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrNoRange)
 }
 
 // parallelObjects is how many objects a compaction reads at a time. It mostly waits for small

@@ -28,11 +28,6 @@ type Damage struct {
 // Missing reports whether the object was absent, rather than damaged.
 func (d Damage) Missing() bool { return d == Damage{Key: d.Key} }
 
-func isCorrupt(err error) bool {
-	_, corrupt := errors.AsType[*coldobject.CorruptionError](err)
-	return corrupt
-}
-
 // report passes the object that an error proves to be damaged on to the list of damage (see TakeDamage). Missing objects
 // need no report, because the store tells the auditor of each.
 func (r *Reader) report(err error) {

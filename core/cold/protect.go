@@ -109,7 +109,7 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 			})
 		case !IsLost(err):
 			keep = true
-		case isCorrupt(err):
+		case coldobject.IsCorrupt(err):
 			keep = keep || remote || slices.ContainsFunc(stakes, func(at stake) bool { return at.older })
 		}
 		return nil

@@ -120,7 +120,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 		return nil, err
 	}
 	index, err := coldobject.ReadIndex(ctx, r.source(id), id, object.Size)
-	if _, damaged := errors.AsType[*coldobject.CorruptionError](err); damaged {
+	if coldobject.IsCorrupt(err) {
 		// The size may be that of a truncated copy, which the failed read has had replaced.
 		if now, failure := r.store.Stat(objstore.Reread(ctx), id.Key()); failure == nil && now.Size != object.Size {
 			index, err = coldobject.ReadIndex(ctx, r.source(id), id, now.Size)

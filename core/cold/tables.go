@@ -116,7 +116,7 @@ func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 		return nil
 	})
 	cp.options.Reader.report(err)
-	return isCorrupt(err)
+	return coldobject.IsCorrupt(err)
 }
 
 // tableBuilder uploads a cut (an immutable view of the group's state): first its unflushed bytes, and then a table with

@@ -96,7 +96,7 @@ func checkLateRoots(ctx context.Context, b objstore.Conditional, roots []*manife
 		if roots[g] == nil || knowsRoot(h, roots[g]) { // someone may have put it back just now
 			return nil
 		}
-		age, err := ageOf(ctx, b, rootKey(uint32(g)))
+		age, err := ageOf(ctx, b, manifest.RootKey(uint32(g)))
 		if err != nil || age >= recentRoot || beatAge-age <= silence {
 			return err
 		}

@@ -22,8 +22,7 @@ const lossesInError = 3
 
 // isDamage reports whether an error means missing or corrupt data, as opposed to a possibly temporary failure.
 func isDamage(err error) bool {
-	_, corrupt := errors.AsType[*coldobject.CorruptionError](err)
-	return corrupt || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged)
+	return coldobject.IsCorrupt(err) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged)
 }
 
 // CheckLosses returns ErrIncomplete if the options do not accept the plan's losses. Unlike Check, it does not wait.

@@ -109,7 +109,7 @@ func (p *Plan) chooseStateless(c *choice) error {
 			p.rootless = p.rootless || why != errNoCheckpoint || p.store.hasObjects(g)
 			delete(p.truncated, g)
 		} else if !backup && !c.overStore && o.replica == nil && p.present.saved[g] && p.present.root(g).State == nil {
-			why = cmp.Or(p.present.unreadable[g], fmt.Errorf("%w: %s", objstore.ErrNotFound, rootKey(g)))
+			why = cmp.Or(p.present.unreadable[g], fmt.Errorf("%w: %s", objstore.ErrNotFound, manifest.RootKey(g)))
 			p.damage = append(p.damage, fmt.Errorf("group %d: its changes since its parent's last checkpoint before the split: %w", g, why))
 		}
 		children, err := o.movedSlots()

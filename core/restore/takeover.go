@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"ursula/core/cold"
-	"ursula/core/cold/coldobject"
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
@@ -68,7 +67,7 @@ func (p *Plan) claimRoots(ctx context.Context) (changed bool, err error) {
 	}
 	for g := range uint32(max(listed.found, len(p.groups))) {
 		if errors.Is(p.present.unreadable[g], manifest.ErrDamaged) {
-			if err := setAside(ctx, listed.backend, rootKey(g)); err != nil {
+			if err := setAside(ctx, listed.backend, manifest.RootKey(g)); err != nil {
 				return false, fmt.Errorf("group %d: %w", g, err)
 			}
 		}
@@ -96,8 +95,6 @@ func (p *Plan) missesHeartbeat(ctx context.Context) (bool, error) {
 	h, _, err := readHeartbeat(ctx, p.store.backend)
 	return h != nil && h.Store == p.Store.Store && h.Nonce != p.present.heartbeat.Nonce, err
 }
-
-func rootKey(group uint32) string { return coldobject.Prefix(group) + "root.json" }
 
 // setAside renames a damaged document, so that a new one can be written.
 func setAside(ctx context.Context, b objstore.Conditional, key string) error {
@@ -157,7 +154,7 @@ func (p *Plan) keptParts() (parts []*manifest.BackupPart) {
 			part.Root.Share = p.present.heartbeat.Groups[root.Group].Share
 		}
 		if vanished || p.present.unreadable[root.Group] != nil {
-			part.BackupDamage = manifest.BackupDamage{Missing: 1, FirstMissing: rootKey(root.Group)}
+			part.BackupDamage = manifest.BackupDamage{Missing: 1, FirstMissing: manifest.RootKey(root.Group)}
 		}
 		parts = append(parts, part)
 	}
@@ -191,7 +188,7 @@ func readPresent(ctx context.Context, s *source) (p present, err error) {
 				return p, err
 			}
 		}
-		if _, err := s.backend.Stat(ctx, rootKey(uint32(s.found))); err == nil {
+		if _, err := s.backend.Stat(ctx, manifest.RootKey(uint32(s.found))); err == nil {
 			s.found++
 		} else if !errors.Is(err, objstore.ErrNotFound) {
 			return p, err

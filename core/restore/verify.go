@@ -390,7 +390,7 @@ func (v *verifier) isLeftBehind(s *source, key string) bool {
 // rootIsRecent reports whether a group's root was replaced within deletionDeadline. Each election
 // replaces the checkpoint, also of a group whose last change is long ago.
 func rootIsRecent(ctx context.Context, b objstore.Conditional, group uint32) (bool, error) {
-	_, _, age, err := b.ReadAged(ctx, rootKey(group), manifest.MaxRoot)
+	_, _, age, err := b.ReadAged(ctx, manifest.RootKey(group), manifest.MaxRoot)
 	if isFinding(err) {
 		return false, nil
 	}

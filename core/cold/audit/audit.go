@@ -335,7 +335,7 @@ func (c *checker) needed(ctx context.Context, id coldobject.ID, key string) (boo
 		return false, nil
 	}
 	root, err := manifest.ReadRoot(ctx, c.Options.Roots, id.Group)
-	if unreadable(err) {
+	if manifest.IsLost(err) {
 		return false, nil
 	}
 	return err == nil && slices.Contains(root.Keys(), key), err
@@ -396,10 +396,10 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 	root, err := manifest.ReadRoot(ctx, c.Options.Roots, group)
 	if errors.Is(err, formats.ErrNewer) {
 		c.Log.Error("the manifest root of a group has a newer format; the group gets no checkpoints", "group", group, "error", err)
-	} else if err != nil && !unreadable(err) {
+	} else if err != nil && !manifest.IsLost(err) {
 		return nil, err
 	}
-	lost := unreadable(err) && (written || !errors.Is(err, objstore.ErrNotFound))
+	lost := manifest.IsLost(err) && (written || !errors.Is(err, objstore.ErrNotFound))
 	c.mu.Lock()
 	known := c.roots[group]
 	delete(c.roots, group)
@@ -411,10 +411,6 @@ func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, 
 		c.Log.Error("the manifest root of a group is missing or damaged; the group cannot be restored", "group", group, "error", err)
 	}
 	return root, nil
-}
-
-func unreadable(err error) bool {
-	return errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrTooLarge)
 }
 
 // sample checks two random objects: it reads a block of one that the root references, and a byte of one that the group's

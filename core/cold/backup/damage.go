@@ -23,7 +23,7 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 			continue
 		}
 		needed, err := cold.NeededBy(ctx, m.Store, &part.Root)
-		if unreadable(err) {
+		if manifest.IsLost(err) {
 			return "damaged: " + err.Error(), nil
 		} else if err != nil {
 			return "", err
@@ -38,10 +38,6 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 		}
 	}
 	return "", nil
-}
-
-func unreadable(err error) bool {
-	return cold.IsLost(err) || errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrTooLarge)
 }
 
 // CheckDeletion returns an audit.ErrLastCopy if only the named backup has a good copy of bytes that a stream has in a
@@ -138,7 +134,7 @@ func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incar
 				return nil
 			})
 		}
-		if unreadable(err) {
+		if manifest.IsLost(err) {
 			return nil, audit.LastCopy("group %d has damaged objects, and its checkpoint does not say which bytes they have (%v)", group, err)
 		} else if err != nil {
 			return nil, err
@@ -168,11 +164,11 @@ func (c *copySearch) copies(
 	for _, id := range backups {
 		parts, err := manifest.ReadBackupParts(ctx, c.store, id)
 		for _, part := range parts { // a split may have moved the streams since
-			if err == nil || unreadable(err) {
+			if err == nil || manifest.IsLost(err) {
 				err = c.eachRange(ctx, &part.Root, visit)
 			}
 		}
-		if err != nil && !unreadable(err) { // what cannot be read repairs nothing
+		if err != nil && !manifest.IsLost(err) { // what cannot be read repairs nothing
 			return nil, fmt.Errorf("backup %s: %w", id.Name, err)
 		}
 	}

@@ -92,14 +92,14 @@ func TestANewerObjectIsNotDamaged(t *testing.T) {
 		return map[string]error{"the first block": first, "a later block": later, "all of it": Verify(t.Context(), id, object)}
 	}
 	for read, err := range errs() {
-		if !errors.Is(err, formats.ErrNewer) || damaged(err) {
+		if !errors.Is(err, formats.ErrNewer) || IsCorrupt(err) {
 			t.Errorf("%s: %v", read, err)
 		}
 	}
 	object[4]++
 	object[len(object)-footerSize+4]++
 	for read, err := range errs() {
-		if errors.Is(err, formats.ErrNewer) || !damaged(err) {
+		if errors.Is(err, formats.ErrNewer) || !IsCorrupt(err) {
 			t.Errorf("%s, with a damaged version: %v", read, err)
 		}
 	}

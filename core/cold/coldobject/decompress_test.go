@@ -37,7 +37,7 @@ func TestDecompressionIsBounded(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		_, err := Read(t.Context(), object, ID{}, 0, 1, buf)
 		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; !damaged(err) || !errors.Is(err, ErrFormat) || allocated > 1<<20 {
+		if allocated := after.TotalAlloc - before.TotalAlloc; !IsCorrupt(err) || !errors.Is(err, ErrFormat) || allocated > 1<<20 {
 			t.Errorf("%s: %v, after allocating %d bytes", name, err, allocated)
 		}
 	}
@@ -59,7 +59,7 @@ func FuzzReadCompressed(f *testing.F) {
 		}
 		r.Forget(ID{})
 		parts, err := r.Read(t.Context(), craftedObject(payload, version, data), ID{}, 0, data, buf)
-		if err != nil && !damaged(err) || err == nil && sizeOf(parts) != int(data) {
+		if err != nil && !IsCorrupt(err) || err == nil && sizeOf(parts) != int(data) {
 			t.Fatalf("%d bytes of %d, %v", sizeOf(parts), data, err)
 		}
 	})

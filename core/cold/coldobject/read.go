@@ -122,7 +122,7 @@ func (r *Reader) read(ctx context.Context, q request) (parts [][]byte, err error
 	switch {
 	case err == nil && !known && tableErr == nil:
 		r.layouts.Add(q.id, l)
-	case err != nil && damaged(err):
+	case err != nil && IsCorrupt(err):
 		r.Forget(q.id) // the cached layout may have been read from a damaged response
 		err = cmp.Or(tableErr, err)
 	}

@@ -9,7 +9,8 @@ import (
 	"ursula/core/objstore"
 )
 
-func damaged(err error) bool {
+// IsCorrupt reports whether an error wraps a CorruptionError.
+func IsCorrupt(err error) bool {
 	_, ok := errors.AsType[*CorruptionError](err)
 	return ok
 }
@@ -17,7 +18,7 @@ func damaged(err error) bool {
 // suspect reports whether a read has found damage that may have arisen in a cache or in transit.
 func suspect(src Source, err error) bool {
 	_, inMemory := src.(memory)
-	return !inMemory && damaged(err)
+	return !inMemory && IsCorrupt(err)
 }
 
 // reread repeats a suspect read. The first read is not compared, so that intact reads compute no digest.
@@ -25,7 +26,7 @@ func reread[T any](ctx context.Context, src Source, id ID, read func(context.Con
 	err = objstore.Confirm(id.Key(), func() ([]byte, bool, error) {
 		responses := digested{src, sha256.New()}
 		result, err = read(objstore.Reread(ctx), responses)
-		return responses.digest.Sum(nil), damaged(err), err
+		return responses.digest.Sum(nil), IsCorrupt(err), err
 	})
 	return result, err
 }

@@ -163,7 +163,7 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 			return err
 		}
 		if own {
-			found.Damaged = found.Damaged || isDamage(err)
+			found.Damaged = found.Damaged || manifest.IsLost(err)
 			i.found.Backups[id] = found
 		}
 	}

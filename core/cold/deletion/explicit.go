@@ -45,7 +45,7 @@ func ContinuedRoot(ctx context.Context, dir objstore.Conditional, group uint32, 
 	} else if err != nil {
 		return err
 	}
-	key := coldobject.Prefix(group) + "root.json"
+	key := manifest.RootKey(group)
 	if err := lineage.CheckRoot(root); err != nil {
 		return wrongPurpose(key, err.Error())
 	}

@@ -223,7 +223,7 @@ func (i *inspection) readRoots(ctx context.Context) error {
 		return nil
 	}
 	err = i.keepNeeds(ctx, own, Veto{Group: self, Known: own.Term == i.request.Term})
-	if isDamage(err) {
+	if manifest.IsLost(err) {
 		i.found.TableLost, i.found.Corrupt = true, err
 	}
 	ours, named := i.Identity.ShareOf(self, own.Share), descendants{}

@@ -108,14 +108,7 @@ func keysOf(group uint32, objects []uint64) []string {
 	return keys
 }
 
-// isDamage reports whether a read has failed because something is missing or does not hold what was written.
-func isDamage(err error) bool {
-	var corrupt *coldobject.CorruptionError
-	return errors.As(err, &corrupt) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) ||
-		errors.Is(err, objstore.ErrTooLarge)
-}
-
 // isOutage reports whether a read has failed, and may succeed later.
 func isOutage(err error) bool {
-	return err != nil && !isDamage(err) && !errors.Is(err, formats.ErrNewer)
+	return err != nil && !manifest.IsLost(err) && !errors.Is(err, formats.ErrNewer)
 }

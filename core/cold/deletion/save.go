@@ -202,7 +202,7 @@ func conditionOf(ctx context.Context, l *listing, keys []string) (condition, err
 func (m Manifest) needs(ctx context.Context, l *listing, root *manifest.Root) ([]string, condition, error) {
 	needed, err := StreamObjects(ctx, m.Objects, root)
 	switch {
-	case isDamage(err):
+	case manifest.IsLost(err):
 		return nil, broken, nil
 	case isOutage(err):
 		if unlisted, _ := l.unlisted(ctx, root.Keys()); len(unlisted) > 0 {
@@ -297,7 +297,7 @@ func (m Manifest) placeholder(ctx context.Context, group uint32) (*manifest.Back
 }
 
 func lostRoot(group uint32) manifest.BackupDamage {
-	return manifest.BackupDamage{Missing: 1, FirstMissing: coldobject.Prefix(group) + "root.json"}
+	return manifest.BackupDamage{Missing: 1, FirstMissing: manifest.RootKey(group)}
 }
 
 // assignLostSlots gives a child's part without a checkpoint the slots that its parent names, unless other parts have

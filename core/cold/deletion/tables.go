@@ -100,7 +100,7 @@ func (s stack) hiddenKey(table int) countKey { return countKey{s.slice(0, table+
 // needed returns those of a root's StreamObjects that matter. It does not check that the tables still exist.
 func (c *TableCache) needed(ctx context.Context, s stack, matters func(object uint64) bool) (objects []uint64, err error) {
 	defer func() {
-		for i := 0; isDamage(err) && i < len(s.tables); i++ { // so that no later answer overlooks the damage
+		for i := 0; manifest.IsLost(err) && i < len(s.tables); i++ { // so that no later answer overlooks the damage
 			c.counts.Remove(s.ownKey(i))
 		}
 	}()

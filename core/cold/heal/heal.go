@@ -9,7 +9,6 @@ package heal
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -233,9 +232,4 @@ func (s *Store) change(ctx context.Context, key string, do func() error) error {
 	s.mu.Unlock()
 	close(mine)
 	return err
-}
-
-func isDamage(err error) bool {
-	_, ok := errors.AsType[*coldobject.CorruptionError](err)
-	return ok
 }

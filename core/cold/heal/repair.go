@@ -29,7 +29,7 @@ func (r *repair) run(ctx context.Context) outcome {
 	}
 	// An unreadable copy is replaced too, which does no harm. But it is not known to be damaged.
 	unhealed := Intact
-	if isDamage(fault) {
+	if coldobject.IsCorrupt(fault) {
 		unhealed = Damaged
 	}
 	select {
@@ -165,11 +165,11 @@ func (r *repair) load(ctx context.Context, from holder) (content []byte, intact 
 				return nil, false, err
 			}
 			err := coldobject.Verify(ctx, r.id, content)
-			return content, isDamage(err), err
+			return content, coldobject.IsCorrupt(err), err
 		})
 	}
 	switch {
-	case err == nil, isDamage(err):
+	case err == nil, coldobject.IsCorrupt(err):
 		return content, err == nil, nil
 	case errors.Is(err, objstore.ErrNotFound):
 		return nil, false, nil

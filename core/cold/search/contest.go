@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
 
@@ -34,14 +35,14 @@ func differ(ctx context.Context, id coldobject.ID, a, b objstore.Source) (bool, 
 	var indexes [][]coldobject.Entry
 	for _, source := range []objstore.Source{a, b} {
 		object, err := source.Store.Stat(ctx, source.Key)
-		if isAbsence(err) || err == nil && object.Size == 0 {
+		if manifest.IsLost(err) || err == nil && object.Size == 0 {
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
 		if index, err := coldobject.ReadIndex(ctx, source, id, object.Size); err == nil {
 			indexes = append(indexes, index.Entries())
-		} else if !isAbsence(err) {
+		} else if !manifest.IsLost(err) {
 			return false, err
 		}
 	}

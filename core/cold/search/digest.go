@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/stream"
 )
 
@@ -208,7 +209,7 @@ func (h *hashing) choices(ctx context.Context, next *interval, open, waiting []*
 		case err == nil && uint64(len(data)) == own.to-own.from:
 			*next = own
 			return []choice{{data: data, presumed: true}}, nil
-		case err != nil && !isAbsence(err) && !errors.Is(err, stream.ErrTrimmed):
+		case err != nil && !manifest.IsLost(err) && !errors.Is(err, stream.ErrTrimmed):
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ursula/core/base/lru"
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/objstore"
 )
 
@@ -52,7 +53,7 @@ func (q *query) readIndex(ctx context.Context, key objectKey) (ranges []*stored,
 		return nil, err
 	}
 	index, err := coldobject.ReadIndex(ctx, objstore.Source{Store: key.place.Store, Key: key.id.Key()}, key.id, size)
-	if isAbsence(err) {
+	if manifest.IsLost(err) {
 		return nil, nil
 	} else if err != nil {
 		return nil, key.place.wrap(err)
@@ -129,7 +130,7 @@ func readBlocks(ctx context.Context, r *coldobject.Reader, source objstore.Sourc
 	switch {
 	case err == nil:
 		return slices.Collect(slices.Chunk(slices.Concat(parts...), coldobject.BlockSize)), nil
-	case !isAbsence(err):
+	case !manifest.IsLost(err):
 		return nil, err
 	case n == 1:
 		return chunk{nil}, nil

@@ -40,12 +40,6 @@ type listed struct {
 // checkpoint is a root or a part of a backup, as it was when the checkpoint was written, and without its State.
 type checkpoint = manifest.Root
 
-// isAbsence reports whether an error proves that a place lacks something.
-func isAbsence(err error) bool {
-	_, corrupt := errors.AsType[*coldobject.CorruptionError](err)
-	return corrupt || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrTooLarge)
-}
-
 // takeSurvey lists a place, and reads its identity, roots and backups.
 func takeSurvey(ctx context.Context, number int, places []Place) (*survey, error) {
 	place := places[number]
@@ -61,7 +55,7 @@ func takeSurvey(ctx context.Context, number int, places []Place) (*survey, error
 			func(ctx context.Context, i int) (*manifest.Root, error) { return s.readRoot(ctx, documents[i].Key) }, s.addRoot)
 	}
 	if err == nil {
-		if s.id, err = manifest.ReadIdentity(ctx, conditional(s.Store)); isAbsence(err) {
+		if s.id, err = manifest.ReadIdentity(ctx, conditional(s.Store)); manifest.IsLost(err) {
 			s.id, err = manifest.StoreIdentity{}, nil
 		}
 	}
@@ -112,7 +106,7 @@ func (s *survey) readRoot(ctx context.Context, key string) (root *manifest.Root,
 			err = s.recallLineage(ctx, root)
 		}
 	}
-	if isAbsence(err) {
+	if manifest.IsLost(err) {
 		return nil, nil
 	}
 	return root, err
@@ -128,7 +122,7 @@ func (s *survey) recallLineage(ctx context.Context, root *manifest.Root) error {
 		return err
 	}
 	metadata, err := cold.ReadMetadata(ctx, s.Store, root)
-	if isAbsence(err) {
+	if manifest.IsLost(err) {
 		return nil
 	} else if err != nil {
 		return err
@@ -177,7 +171,7 @@ func (s *survey) addRoot(_ int, root *manifest.Root) error {
 func (s *survey) size(ctx context.Context, id coldobject.ID) (int64, error) {
 	if s.unlisted {
 		object, err := s.Store.Stat(ctx, id.Key())
-		if isAbsence(err) {
+		if manifest.IsLost(err) {
 			return 0, nil
 		}
 		return object.Size, s.wrap(err)

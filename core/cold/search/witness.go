@@ -86,7 +86,7 @@ func (q *query) tableBlocks(s *survey) (blocks []*tableBlock) {
 
 func (q *query) readEntries(ctx context.Context, s *survey, b *tableBlock) (entries []stream.Entry, _ error) {
 	for row, err := range manifest.Rows(ctx, s.Store, b.group, []manifest.Table{{Blocks: []manifest.Block{b.block}}}) {
-		if isAbsence(err) {
+		if manifest.IsLost(err) {
 			return nil, nil
 		} else if err != nil {
 			return nil, err

@@ -9,7 +9,6 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -96,15 +95,10 @@ func (n *Node) checkOwner(ctx context.Context) (unclaimed bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	if err = manifest.CheckOwner(ctx, n.options.Documents, own); isLost(err) {
+	if err = manifest.CheckOwner(ctx, n.options.Documents, own); manifest.IsLost(err) {
 		return true, nil
 	}
 	return false, refusalOf(err)
-}
-
-// isLost reports whether an error proves that an object or a document is missing or damaged.
-func isLost(err error) bool {
-	return cold.IsLost(err) || errors.Is(err, manifest.ErrDamaged) || errors.Is(err, objstore.ErrTooLarge)
 }
 
 // Groups returns the number of groups that this node knows.

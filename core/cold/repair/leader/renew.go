@@ -91,7 +91,7 @@ func (n *Node) awaitHeartbeat(ctx context.Context, own manifest.StoreIdentity, g
 			err = checkWriter(own, "the heartbeat", h.Store, h.Epoch)
 		}
 		switch {
-		case err != nil && !isLost(err):
+		case err != nil && !manifest.IsLost(err):
 			return err
 		case !n.options.Heartbeats, err == nil && h.Epoch == own.Epoch && listsAll(h, groups):
 			return nil
@@ -172,7 +172,7 @@ func (n *Node) lacksPart(ctx context.Context, group uint32, id manifest.BackupID
 		part, err := manifest.ReadBackup(ctx, n.options.Documents, id, ancestor)
 		if err == nil && part.To == bound {
 			return false, nil
-		} else if err != nil && !isLost(err) {
+		} else if err != nil && !manifest.IsLost(err) {
 			return false, err
 		}
 	}
@@ -193,7 +193,7 @@ func (n *Node) putPart(ctx context.Context, group uint32, id manifest.BackupID, 
 	if part.To != bound { // a leader that lost its term may have written an earlier version
 		return "", refuse("the copy of %s is not the part that the group has recorded", manifest.BackupKey(id, group))
 	}
-	if _, err := manifest.ReadBackup(ctx, store, id, group); !isLost(err) {
+	if _, err := manifest.ReadBackup(ctx, store, id, group); !manifest.IsLost(err) {
 		return repair.Unneeded, err
 	}
 	if err := manifest.AdvanceBackup(ctx, store, id, part); err != nil {

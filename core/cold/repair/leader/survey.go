@@ -141,7 +141,7 @@ func (v *surveyor) need(key string, describe func(*repair.Object)) {
 
 func (v *surveyor) addRoot(ctx context.Context) error {
 	root, err := manifest.ReadRoot(ctx, v.options.Documents, v.group.ID())
-	if v.found.rootLost = isLost(err); v.found.rootLost {
+	if v.found.rootLost = manifest.IsLost(err); v.found.rootLost {
 		return nil
 	} else if err != nil {
 		return err
@@ -160,7 +160,7 @@ func (v *surveyor) addBackups(ctx context.Context) error {
 		part, err := manifest.ReadBackup(ctx, v.options.Documents, note.BackupID, v.group.ID())
 		if err == nil {
 			err = v.addPart(ctx, note.Name, &part.Root)
-		} else if isLost(err) {
+		} else if manifest.IsLost(err) {
 			err = v.addLostPart(ctx, note, !errors.Is(err, objstore.ErrNotFound))
 		}
 		if err != nil {
@@ -188,7 +188,7 @@ func (v *surveyor) addLostPart(ctx context.Context, note cold.BackupNote, exists
 func (v *surveyor) addPart(ctx context.Context, backup string, root *manifest.Root) error {
 	keys := root.Keys()
 	objects, err := deletion.StreamObjects(ctx, v.options.Objects, root)
-	if err != nil && !isLost(err) {
+	if err != nil && !manifest.IsLost(err) {
 		return err
 	}
 	for _, key := range keys {
