@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Stream } from "@ursula/sdk";
+import { LoroDoc } from "loro-crdt";
+import * as Y from "yjs";
 import { kinds, memoryStorage, openDocument, read, readAnew } from "./documents.js";
 import { backoff, bucket, create, fresh, json, token, until } from "./setup.js";
 
@@ -173,5 +175,32 @@ for (const [name, kind] of Object.entries(kinds)) {
     const offline = openDocument(t, kind, stream, { storage, intercept: () => Promise.reject(new TypeError("fetch failed")) });
     await until(() => offline.provider.status.localLoaded);
     assert.equal(read(offline.doc), "first");
+  });
+}
+
+// Each imports a template that has deleted content, with or without the beginning of its history.
+const templates = {
+  yjs(draft, whole) {
+    const source = new Y.Doc();
+    source.getMap("m").set("k", 1);
+    const since = Y.encodeStateVector(source);
+    source.getMap("m").set("k", 2);
+    Y.applyUpdate(draft, Y.encodeStateAsUpdate(source, whole ? undefined : since));
+  },
+  loro(draft, whole) {
+    const source = new LoroDoc();
+    for (const value of [1, 2]) {
+      source.getMap("m").set("k", value);
+      source.commit();
+    }
+    draft.import(source.export(whole ? { mode: "snapshot" } : { mode: "shallow-snapshot", frontiers: source.frontiers() }));
+  },
+};
+
+for (const [name, template] of Object.entries(templates)) {
+  test(`${name}: a draft that lacks part of its history is refused, and the document can still be filled`, async (t) => {
+    const { doc, provider } = openDocument(t, kinds[name], bucket.stream(fresh()));
+    await assert.rejects(provider.initialize((draft) => template(draft, false)), /history that the draft lacks/);
+    assert.deepEqual([await provider.initialize((draft) => template(draft, true)), doc.getMap("m").get("k")], [true, 2]);
   });
 }

@@ -36,6 +36,7 @@ export class Initializer {
         const update = await abortable(draft(), signal);
         own = { update, ranges: ledger.local.inspect(update).ranges };
         if (!this.#hasContent(own.ranges)) return false;
+        this.#requireWhole(update, own.ranges);
       } else {
         const sentBefore: boolean = sent;
         let etag: string | undefined;
@@ -61,6 +62,13 @@ export class Initializer {
         if (!this.#streamIsUsed()) await faults.changed.wait(signal, pauseAfter(failures++, backoff));
       }
     }
+  }
+
+  /** An update that waits for others would show nothing, and still keep every editor from filling the document. */
+  #requireWhole(update: Uint8Array, ranges: Ranges): void {
+    const replica = this.ledger.local.replica();
+    replica.apply(update, false);
+    if (!replica.version().covers(ranges)) throw new Error("the initial content depends on history that the draft lacks, as after the import of a shallow snapshot or a partial update");
   }
 
   /** Deleted content counts, and so does that which retention or an unfinished copy has left out. */
