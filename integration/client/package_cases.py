@@ -347,6 +347,35 @@ class Streams(Case):
             self.refused(lambda: next(self.stream.read(offset))).status, 410
         )
 
+    def test_an_exception_does_not_end_a_read_or_a_listing(self) -> None:
+        self.stream.append(1)
+        batches, entries = self.stream.read(live=True), self.bucket.streams()
+        next(batches)
+        self.stream.append(2, close=True)
+        for items in batches, entries:
+            self.link.faults = [answer(401), mock.Mock(side_effect=KeyboardInterrupt)]
+            self.assertRaises(UrsulaError, next, items)
+            self.assertRaises(KeyboardInterrupt, next, items)
+        self.assertEqual([batch.messages for batch in batches], [[2]])
+        self.assertEqual([entry["stream_id"] for entry in entries], [self.stream.name])
+
+    def test_a_timeout_does_not_end_a_live_read(self) -> None:
+        async def main() -> None:
+            async with AsyncBucket(server, bucket=self.name) as bucket:
+                batches = bucket.stream(self.stream.name).read(live=True)
+                await anext(batches)
+                waiting = asyncio.ensure_future(anext(batches))
+                await asyncio.sleep(0)
+                with self.assertRaisesRegex(RuntimeError, "another task"):
+                    await anext(batches)
+                with self.assertRaises(TimeoutError):
+                    await asyncio.wait_for(waiting, 0.05)
+                self.stream.append(2, close=True)
+                self.assertEqual([batch.messages async for batch in batches], [[2]])
+
+        self.stream.append(1)
+        asyncio.run(main())
+
     def test_threads_share_a_stream(self) -> None:
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(self.stream.append, range(64)))

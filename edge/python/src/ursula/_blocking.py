@@ -1,13 +1,14 @@
 """The classes for synchronous code. They have no rules, and call those for asyncio."""
 
 import functools
-from collections.abc import AsyncGenerator, Callable, Generator, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 
 import httpx
 
 from ._bucket import AsyncBucket
 from ._runtime import Blocking, finish
+from ._steps import Steps
 from ._stream import AsyncStream
 from ._urls import BUILT_IN
 from ._worker import AsyncWorker, Job
@@ -28,16 +29,6 @@ def _method(
         return convert(method(self._async, *args, **kwargs))
 
     return call
-
-
-def _iterate(items: AsyncGenerator[T, None]) -> Generator[T, None, None]:
-    try:
-        while True:
-            yield finish(anext(items))
-    except StopAsyncIteration:
-        return
-    finally:
-        finish(items.aclose())
 
 
 class Writer:
@@ -69,7 +60,7 @@ class Stream:
     writer = _method(AsyncStream.writer, Writer)
     close = _method(AsyncStream.close, finish)
     delete = _method(AsyncStream.delete, finish)
-    read = _method(AsyncStream.read, _iterate)
+    read = _method(AsyncStream.read, Steps)
     head = _method(AsyncStream.head, finish)
     attrs = _method(AsyncStream.attrs, finish)
     set_attrs = _method(AsyncStream.set_attrs, finish)
@@ -121,7 +112,7 @@ class Bucket:
     close = _method(AsyncBucket.aclose, finish)
     stream = _method(AsyncBucket.stream, Stream)
     stream_at = _method(AsyncBucket.stream_at, Stream)
-    streams = _method(AsyncBucket.streams, _iterate)
+    streams = _method(AsyncBucket.streams, Steps)
 
 
 class Worker:

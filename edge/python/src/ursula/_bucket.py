@@ -1,6 +1,7 @@
 """The streams of a bucket."""
 
-from collections.abc import AsyncGenerator, Callable
+from collections import deque
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Self
 from urllib.parse import parse_qs
@@ -10,6 +11,7 @@ import httpx
 from ._appender import Appender
 from ._connection import Connection, has_fields
 from ._runtime import Asyncio, Runtime
+from ._steps import AsyncSteps
 from ._stream import AsyncStream
 from ._urls import BUILT_IN, listing_path, locate, root_path, server_url
 
@@ -71,23 +73,29 @@ class AsyncBucket:
             connection = replace(connection, token=tokens[0])
         return AsyncStream(connection, self._appender, *locate(path))
 
-    async def streams(
+    def streams(
         self, prefix: str = "", *, deleted: bool = False
-    ) -> AsyncGenerator[dict[str, Any], None]:
+    ) -> AsyncSteps[dict[str, Any]]:
         """Yield the entries of the listing, in the order of their stream_id.
 
         With deleted, they are the deleted or expired streams that forks still read.
         """
         query = {"prefix": prefix} | ({"deleted": "true"} if deleted else {})
-        while True:
-            request = self._connection.build("GET", self._listing, query=query)
-            page = (
-                await self._connection.request(request, has_fields("streams"))
-            ).json()
-            if deleted and not page.get("deleted"):
-                raise RuntimeError("listing deleted streams needs a server of 0.8")
-            for entry in page["streams"]:
-                yield entry
-            if not page["has_more"]:
-                return
-            query["after"] = page["next_cursor"]
+        entries: deque[dict[str, Any]] = deque()
+        more = True
+
+        async def step() -> dict[str, Any] | None:
+            nonlocal more
+            while more and not entries:
+                request = self._connection.build("GET", self._listing, query=query)
+                page = (
+                    await self._connection.request(request, has_fields("streams"))
+                ).json()
+                if deleted and not page.get("deleted"):
+                    raise RuntimeError("listing deleted streams needs a server of 0.8")
+                if more := page["has_more"]:
+                    query["after"] = page["next_cursor"]
+                entries.extend(page["streams"])
+            return entries.popleft() if entries else None
+
+        return AsyncSteps(step)

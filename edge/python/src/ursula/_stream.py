@@ -1,7 +1,7 @@
 """The requests about one stream."""
 
 import json
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import Mapping
 from typing import Any
 
 import httpx
@@ -17,6 +17,7 @@ from ._errors import (
 )
 from ._json import JSON, array, encode
 from ._responses import LINES, Batch, Head, is_cut
+from ._steps import AsyncSteps
 from ._urls import stream_path
 from ._writer import AsyncWriter
 
@@ -92,13 +93,13 @@ class AsyncStream:
                 if not await retries.pause(error):
                     raise retries.exhausted(error) from error
 
-    async def read(
+    def read(
         self,
         offset: str | None = None,
         *,
         record: int | None = None,
         live: bool = False,
-    ) -> AsyncGenerator[Batch, None]:
+    ) -> AsyncSteps[Batch]:
         """Yield batches from the start, an offset or a message's number, to the tail.
 
         A live read goes on until the stream is closed, and retries without a limit.
@@ -108,18 +109,24 @@ class AsyncStream:
         query: dict[str, str | int] = {"offset": "-1" if offset is None else offset}
         if record is not None:
             query = {"record": record}
-        while True:
-            response = await self._get(query, endless=live)
-            batch = Batch.of(response)
-            if batch.data or batch.closed or "live" not in query:
-                yield batch
-            if batch.closed or (batch.up_to_date and not live):
-                return
-            query = {"offset": batch.offset}
-            if live:
-                query |= {"live": "long-poll", "timeout_ms": POLL_SECONDS * 1000}
-                if cursor := response.headers.get("Stream-Cursor"):
-                    query["cursor"] = cursor
+        ended = False
+
+        async def step() -> Batch | None:
+            nonlocal query, ended
+            while not ended:
+                response = await self._get(query, endless=live)
+                batch, polled = Batch.of(response), "live" in query
+                ended = batch.closed or (batch.up_to_date and not live)
+                query = {"offset": batch.offset}
+                if live:
+                    query |= {"live": "long-poll", "timeout_ms": POLL_SECONDS * 1000}
+                    if cursor := response.headers.get("Stream-Cursor"):
+                        query["cursor"] = cursor
+                if batch.data or batch.closed or not polled:
+                    return batch
+            return None
+
+        return AsyncSteps(step)
 
     async def head(self) -> Head:
         """Return the stream's state."""
