@@ -279,7 +279,7 @@ class Retries(Case):
         self.link.faults = [lose]
         self.stream.append(2, close=True)
         self.assertEqual((messages(self.stream), messages(fork)), ([1, 2], [1]))
-        self.link.faults = [lose]
+        self.link.faults = [forward, lose]
         fork.delete()
 
     def test_a_refusal_after_a_lost_response_settles_only_conflicts(self) -> None:
@@ -382,9 +382,29 @@ class Streams(Case):
         self.assertEqual(sorted(messages(self.stream)), list(range(64)))
 
     def test_deleting_a_missing_stream_is_refused(self) -> None:
-        for faults in [], [fail(httpx.ConnectError("refused"))]:
+        for faults in [], [forward, fail(httpx.ConnectError("refused"))]:
             self.link.faults = faults
             self.assertEqual(self.refused(self.bucket.stream("no").delete).status, 404)
+
+    def test_a_repeated_deletion_spares_a_new_stream(self) -> None:
+        def replace(request: httpx.Request) -> httpx.Response:
+            forward(request)
+            client.put(self.stream.url, json=["new"]).raise_for_status()
+            raise httpx.ReadError("lost")
+
+        self.link.faults = [forward, replace]
+        self.stream.delete()
+        self.assertEqual(messages(self.stream), ["new"])
+
+    def test_writers_and_deletions_need_no_permission_to_read(self) -> None:
+        url = sign_url(
+            signed_server, secret, name=self.name, may=["create", "append", "delete"]
+        )
+        stream = Bucket(signed_server, http=client).stream_at(url)
+        stream.create()
+        with stream.writer() as writer:
+            writer.add(1)
+        stream.delete()
 
     def test_attributes(self) -> None:
         stream = self.bucket.stream("attrs")
@@ -555,14 +575,15 @@ class Lifetimes(Case):
 
 class Writers(Case):
     def test_the_first_token_goes_at_once_and_the_others_together(self) -> None:
-        self.link.faults = [lose]
+        self.link.faults = [forward, lose]
         with self.stream.writer(interval=3600) as writer:
             writer.add(0)
-            while len(self.link.requests) < 2:
+            while len(self.link.requests) < 3:
                 time.sleep(0.01)
             for n in range(1, 1000):
                 writer.add(n)
-        self.assertEqual(len(self.link.requests), 3)
+        methods = [request.method for request in self.link.requests]
+        self.assertEqual(methods, ["HEAD", "POST", "POST", "POST"])
         self.assertEqual(messages(self.stream), list(range(1000)))
         self.assertRaises(RuntimeError, writer.add, 1)
 
@@ -573,6 +594,19 @@ class Writers(Case):
             for n in range(3):
                 writer.add(n)
                 self.assertEqual(next(batches).messages, [n])
+
+    def test_it_does_not_continue_in_a_new_stream(self) -> None:
+        with (
+            self.assertRaisesRegex(UrsulaError, "identity-mismatch"),
+            self.stream.writer() as writer,
+        ):
+            writer.add(1)
+            writer.flush()
+            self.stream.delete()
+            self.stream.create()
+            self.stream.append("new")
+            writer.add(2)
+        self.assertEqual(messages(self.stream), ["new"])
 
     def test_an_exception_stores_what_came_before(self) -> None:
         with self.assertRaises(KeyError), self.stream.writer(interval=3600) as writer:
@@ -591,7 +625,7 @@ class Writers(Case):
         self.assertEqual(messages(self.stream), [1, 2, 3])
 
     def test_an_outage_bounds_the_memory_and_an_interrupt_ends_the_thread(self) -> None:
-        self.link.faults = [answer(503)] * 1000
+        self.link.faults = [forward, *[answer(503)] * 1000]
         threads, added = threading.active_count(), 0
         with self.assertRaises(KeyboardInterrupt), self.stream.writer() as writer:
             wait = mock.patch("ursula._runtime._ThreadEvent.wait")

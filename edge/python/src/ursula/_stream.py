@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Mapping
+from functools import partial
 from typing import Any
 
 import httpx
@@ -19,7 +20,7 @@ from ._json import JSON, array, encode
 from ._responses import LINES, Batch, Head, is_cut
 from ._steps import AsyncSteps
 from ._urls import stream_path
-from ._writer import AsyncWriter
+from ._writer import Append, AsyncWriter
 
 POLL_SECONDS = 30
 
@@ -68,7 +69,17 @@ class AsyncStream:
 
     def writer(self, *, interval: float = 0.1) -> AsyncWriter:
         """Return a writer that sends an append at most every interval seconds."""
-        return AsyncWriter(self._connection.runtime, self._append, interval)
+        return AsyncWriter(self._connection.runtime, self._bind, interval)
+
+    async def _bind(self) -> Append:
+        """Return an append that no later stream of this name accepts."""
+        return partial(self._append, identity=await self._identity())
+
+    async def _identity(self) -> str | None:
+        try:
+            return (await self.head()).identity
+        except UrsulaError:
+            return None  # a write needs no permission to read, and gets its own refusal
 
     async def close(self) -> None:
         """End the stream, so that it takes no more appends and live reads end."""
@@ -77,8 +88,10 @@ class AsyncStream:
 
     async def delete(self) -> None:
         """Delete the stream. If it is missing, or hidden from you, the status is 404."""
-        request = self._connection.build("DELETE", self._path)
         retries = Retries(self._connection, self._connection.retry_for)
+        # A repeated or delayed request must spare a later stream of this name.
+        headers = {"Stream-Identity-Match": await self._identity()}
+        request = self._connection.build("DELETE", self._path, headers)
         uncertain = False  # an earlier attempt may have deleted it
         while True:
             try:
@@ -221,10 +234,12 @@ class AsyncStream:
         content_type: str = JSON,
         close: bool = False,
         record_match: int | None = None,
+        identity: str | None = None,
     ) -> str:
         headers = {
             "Content-Type": content_type,
             "Stream-Closed": "true" if close else None,
+            "Stream-Identity-Match": identity,
             "Stream-Record-Match": record_match,
         }
         answer = await self._appender.append(
@@ -238,7 +253,7 @@ def _is_done(response: httpx.Response) -> bool:
 
 
 def _is_missing(error: Exception) -> bool:
-    codes = "stream-not-found", "stream-gone"
+    codes = "stream-not-found", "stream-gone", "identity-mismatch"
     return isinstance(error, UrsulaError) and error.code in codes
 
 

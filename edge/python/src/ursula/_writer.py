@@ -11,6 +11,8 @@ from ._errors import UrsulaError
 from ._json import array, encode
 from ._runtime import Runtime, Task
 
+Append = Callable[[bytes], Awaitable[object]]
+
 MAX_WAITING = 256 * 1024
 """With so many bytes waiting, they are sent at once, and add waits for room."""
 
@@ -25,12 +27,12 @@ class AsyncWriter:
     def __init__(
         self,
         runtime: Runtime,
-        append: Callable[[bytes], Awaitable[object]],
+        bind: Callable[[], Awaitable[Append]],
         interval: float,
     ) -> None:
         if not 0 <= interval < math.inf:
             raise ValueError("interval is a number of seconds from 0 on")
-        self._runtime, self._append, self._interval = runtime, append, interval
+        self._runtime, self._bind, self._interval = runtime, bind, interval
         self._task: Task | None = None
         self._lock = threading.Lock()  # for the fields below; never held during a wait
         self._changed = runtime.event()  # replaced after each use
@@ -105,9 +107,10 @@ class AsyncWriter:
     async def _run(self) -> None:
         due = -math.inf
         try:
+            append = await self._bind()
             while batch := await self._take(due):
                 due = time.monotonic() + self._interval
-                await self._store(batch)
+                await self._store(append, batch)
         except BaseException as error:  # noqa: BLE001 - add and flush raise it
             self._fail(error)
 
@@ -129,16 +132,16 @@ class AsyncWriter:
                 changed = self._changed
             await changed.wait(left)
 
-    async def _store(self, batch: list[bytes]) -> None:
+    async def _store(self, append: Append, batch: list[bytes]) -> None:
         """Divide a batch that is refused for its content, to store what precedes that."""
         try:
-            await self._append(array(batch))
+            await append(array(batch))
         except UrsulaError as error:
             content = error.status == 413 or error.code == "json-too-deep"
             if len(batch) == 1 or not content:
                 raise
-            await self._store(batch[: len(batch) // 2])
-            await self._store(batch[len(batch) // 2 :])
+            await self._store(append, batch[: len(batch) // 2])
+            await self._store(append, batch[len(batch) // 2 :])
         else:
             with self._lock:
                 self._stored += len(batch)
