@@ -15,7 +15,7 @@ import time
 import unittest
 import uuid
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from functools import partial
@@ -607,6 +607,38 @@ class Writers(Case):
             self.stream.append("new")
             writer.add(2)
         self.assertEqual(messages(self.stream), ["new"])
+
+    def test_a_closed_generator_reports_what_it_drops(self) -> None:
+        def relay() -> Generator[None, None, None]:
+            with self.stream.writer(interval=3600) as writer:
+                writer.add(1)
+                writer.flush()
+                writer.add(2)
+                yield
+
+        next(tokens := relay())
+        with self.assertLogs("ursula") as logs:
+            tokens.close()
+        self.assertIn("up to 1 messages", logs.output[0])
+
+    def test_an_interrupt_reports_its_wait_for_a_silent_server(self) -> None:
+        sent, warned = threading.Event(), threading.Event()
+
+        def silence(request: httpx.Request) -> httpx.Response:
+            sent.set()
+            warned.wait()
+            return forward(request)
+
+        self.link.faults = [forward, silence]
+        with (
+            mock.patch("ursula._writer.log.warning", lambda _: warned.set()),
+            self.assertRaises(KeyboardInterrupt),
+            self.stream.writer() as writer,
+        ):
+            writer.add(1)
+            sent.wait()
+            raise KeyboardInterrupt
+        self.assertEqual(messages(self.stream), [1])
 
     def test_an_exception_stores_what_came_before(self) -> None:
         with self.assertRaises(KeyError), self.stream.writer(interval=3600) as writer:

@@ -37,7 +37,9 @@ class Event(Protocol):
 
 class Task(Protocol):
     def cancel(self) -> None: ...
-    async def join(self) -> None: ...
+
+    async def join(self, seconds: float | None = None) -> bool:
+        """Wait for at most so many seconds, and report whether it has ended."""
 
 
 class Runtime(Protocol):
@@ -152,8 +154,9 @@ class _LoopTask:
     def cancel(self) -> None:
         self._task.cancel()
 
-    async def join(self) -> None:
-        await asyncio.wait([self._task])
+    async def join(self, seconds: float | None = None) -> bool:
+        await asyncio.wait([self._task], timeout=seconds)
+        return self._task.done()
 
 
 class Blocking:
@@ -254,8 +257,9 @@ class _ThreadTask:
     def cancel(self) -> None:
         self._thread.cancelled.set()
 
-    async def join(self) -> None:
-        self._thread.join()
+    async def join(self, seconds: float | None = None) -> bool:
+        self._thread.join(seconds)
+        return not self._thread.is_alive()
 
 
 def finish(work: Awaitable[T]) -> T:

@@ -7,6 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Self
 
+from ._connection import log
 from ._errors import UrsulaError
 from ._json import array, encode
 from ._runtime import Runtime, Task
@@ -60,10 +61,21 @@ class AsyncWriter:
                 self._ended = True
             if kind is None or issubclass(kind, Exception):
                 await self.flush()
+            elif kind is GeneratorExit and self._stored < self._added:
+                # Nobody sees this exception. It may come from the garbage collector or
+                # at the interpreter's exit, where a flush could wait forever.
+                log.warning(
+                    "a generator was closed inside a writer's block: up to %d messages"
+                    " are not stored",
+                    self._added - self._stored,
+                )
         finally:
             self._fail(RuntimeError("the writer has ended"))
             self._task.cancel()
-            await self._task.join()
+            # A thread's request cannot be cancelled, and a later append could pass it.
+            if not await self._task.join(1):
+                log.warning("the writer waits for the response to its last request")
+                await self._task.join()
 
     async def add(self, message: object) -> None:
         """Queue a message. It raises the error of an earlier append."""
