@@ -460,5 +460,14 @@ class Cases(unittest.TestCase):
         self.start()
         self.expect("hangs")  # the lease was released, and the attempt taken back
 
+    def test_a_stream_that_is_not_json_is_reported_and_not_handled(self) -> None:
+        lines = {"Content-Type": "application/x-ndjson"}
+        client.put(f"{self.root}/jobs/a", headers=lines, content=b'{"key":1}\n')
+        self.handler = handler = mock.Mock()
+        self.start()
+        while b'"error"' not in (ack := self.link.acks.get().content):
+            handler.assert_not_called()
+        self.assertIn(b"not of application/x-ndjson", ack)
+
 
 unittest.main()

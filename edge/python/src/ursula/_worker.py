@@ -16,6 +16,7 @@ from ._bucket import AsyncBucket
 from ._connection import Proof, Retries, has_fields, has_offset, limit_waits, log
 from ._errors import FAILURES, UrsulaError, describe, is_lasting
 from ._json import JSON, encode
+from ._responses import Batch
 from ._runtime import Task
 from ._urls import stream_path
 
@@ -260,6 +261,8 @@ class AsyncWorker:
             query = {"offset": record["offset"], "max_bytes": 1}  # one whole message
             request = self._connection.build("GET", path, query=query)
             response = await self._connection.once(request, has_offset)
+            if (kind := Batch.of(response).content_type).lower() != JSON:
+                raise TypeError(f"a worker handles streams of JSON, not of {kind}")
             for message in response.json():
                 if job.cancelled.is_set():
                     break
