@@ -12,6 +12,7 @@ import (
 	"ursula/core/cold/audit"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/stream"
 )
@@ -47,16 +48,19 @@ func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 	if err != nil || len(damage) == 0 {
 		return err
 	}
-	search := copySearch{store: m.Store, damaged: make(map[string]bool), present: make(map[string]bool)}
+	c := copySearch{
+		store: m.Store, damaged: make(map[string]bool), present: make(map[string]bool),
+		streams: make(map[incarnation]*stream.Info),
+	}
 	groups := make(map[uint32]bool)
 	for _, n := range damage {
 		if _, err := n.Check(ctx, m.Store); cold.IsLost(err) { // the list may lag behind a repair
-			search.damaged[n.Key], groups[n.Group] = true, true
+			c.damaged[n.Key], groups[n.Group] = true, true
 		} else if err != nil {
 			return err
 		}
 	}
-	wanted, err := search.endangered(ctx, slices.Sorted(maps.Keys(groups)))
+	wanted, err := c.endangered(ctx, slices.Sorted(maps.Keys(groups)))
 	if err != nil || len(wanted) == 0 {
 		return err
 	}
@@ -78,10 +82,10 @@ func (m *Manager) CheckDeletion(ctx context.Context, name string) error {
 			others = append(others, id)
 		}
 	}
-	if wanted, err = search.copies(ctx, own, wanted, search.exists); err != nil || len(wanted) == 0 {
+	if wanted, err = c.copies(ctx, own, wanted, c.eachReadable, c.exists); err != nil || len(wanted) == 0 {
 		return err
 	}
-	elsewhere, err := search.copies(ctx, others, wanted, search.intact)
+	elsewhere, err := c.copies(ctx, others, wanted, c.eachKept, c.intact)
 	if err != nil {
 		return err
 	}
@@ -118,7 +122,12 @@ type copySearch struct {
 	store   objstore.Conditional
 	damaged map[string]bool // by key
 	present map[string]bool // caches the results of exists and intact
+
+	streams map[incarnation]*stream.Info // the endangered ones
 }
+
+// visitor gets a flushed range of a stream, with the key of its object.
+type visitor func(info *stream.Info, r span, key string) error
 
 // endangered returns the ranges that the groups' checkpoints locate in damaged objects. If a checkpoint is older than such an
 // object, it keeps the former copy itself.
@@ -127,9 +136,9 @@ func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incar
 	for _, group := range groups {
 		root, err := manifest.ReadRoot(ctx, c.store, group)
 		if err == nil {
-			err = c.eachRange(ctx, root, func(s incarnation, r span, key string) error {
-				if c.damaged[key] {
-					found[s] = append(found[s], r)
+			err = c.eachRange(ctx, root, func(info *stream.Info, r span, key string) error {
+				if s := (incarnation{info.Name, info.ID}); c.damaged[key] {
+					found[s], c.streams[s] = append(found[s], r), info
 				}
 				return nil
 			})
@@ -144,13 +153,20 @@ func (c *copySearch) endangered(ctx context.Context, groups []uint32) (map[incar
 }
 
 // copies returns the parts of the wanted ranges that the backups have in objects without known damage.
-// usable decides whether such an object counts.
+// each reads a backup, and usable decides whether such an object counts.
 func (c *copySearch) copies(
 	ctx context.Context, backups []manifest.BackupID, wanted map[incarnation][]span,
+	each func(context.Context, manifest.BackupID, visitor) error,
 	usable func(ctx context.Context, key string) (bool, error),
 ) (map[incarnation][]span, error) {
 	found := make(map[incarnation][]span)
-	visit := func(s incarnation, r span, key string) error {
+	visit := func(info *stream.Info, r span, key string) error {
+		s := incarnation{info.Name, info.ID}
+		now := c.streams[s]
+		if now == nil || now.Created != info.Created {
+			return nil
+		}
+		r.to = min(r.to, search.SameOffsets(now, info)) // a restore has reused the later positions
 		for _, w := range wanted[s] {
 			if both := (span{max(r.from, w.from), min(r.to, w.to)}); both.from < both.to && !c.damaged[key] {
 				if ok, err := usable(ctx, key); !ok {
@@ -162,17 +178,71 @@ func (c *copySearch) copies(
 		return nil
 	}
 	for _, id := range backups {
-		parts, err := manifest.ReadBackupParts(ctx, c.store, id)
-		for _, part := range parts { // a split may have moved the streams since
-			if err == nil || manifest.IsLost(err) {
-				err = c.eachRange(ctx, &part.Root, visit)
-			}
-		}
-		if err != nil && !manifest.IsLost(err) { // what cannot be read repairs nothing
+		if err := each(ctx, id, visit); err != nil {
 			return nil, fmt.Errorf("backup %s: %w", id.Name, err)
 		}
 	}
 	return found, nil
+}
+
+// eachKept visits the ranges that a backup is sure to keep. One without the part of firstGroup may
+// be half deleted: that group drops its note with its part, perhaps before others mark theirs.
+func (c *copySearch) eachKept(ctx context.Context, id manifest.BackupID, visit visitor) error {
+	parts, err := manifest.ReadBackupParts(ctx, c.store, id)
+	if len(parts) == 0 || parts[0].Root.Group != firstGroup {
+		return unlessLost(err)
+	}
+	for _, part := range parts { // a split may have moved the streams since
+		if err := unlessLost(c.eachRange(ctx, &part.Root, visit)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachReadable visits the ranges that a repair can find through a backup. Like package search, it
+// uses each part and each block of a table by itself, so that damage hides only its own entries.
+func (c *copySearch) eachReadable(ctx context.Context, id manifest.BackupID, visit visitor) error {
+	for object, err := range c.store.List(ctx, manifest.BackupsPrefix+id.Name+"/") {
+		if err != nil {
+			return err
+		}
+		of, group, ok := manifest.ParseBackupKey(object.Key)
+		if !ok || of != id {
+			continue
+		}
+		part, err := manifest.ReadBackup(ctx, c.store, id, group)
+		if err == nil {
+			if err = c.eachRange(ctx, &part.Root, visit); manifest.IsLost(err) {
+				err = c.eachRangeByBlock(ctx, &part.Root, visit)
+			}
+		}
+		if unlessLost(err) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// eachRangeByBlock is like eachRange, but skips lost blocks, and also visits replaced entries.
+func (c *copySearch) eachRangeByBlock(ctx context.Context, root *manifest.Root, visit visitor) error {
+	for _, table := range root.Tables {
+		for block := range slices.Chunk(table.Blocks, 1) {
+			one := &manifest.Root{Group: root.Group, Tables: []manifest.Table{{Blocks: block}}}
+			if err := unlessLost(c.eachRange(ctx, one, visit)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// unlessLost drops an error that proves damage: what cannot be read repairs nothing.
+func unlessLost(err error) error {
+	if manifest.IsLost(err) {
+		return nil
+	}
+	return err
 }
 
 func (c *copySearch) exists(ctx context.Context, key string) (bool, error) {
@@ -200,17 +270,17 @@ func (c *copySearch) intact(ctx context.Context, key string) (bool, error) {
 	return c.present[key], nil
 }
 
-// eachRange calls visit for each flushed range of a root's streams, with the key of its object.
-func (c *copySearch) eachRange(ctx context.Context, root *manifest.Root, visit func(incarnation, span, string) error) error {
+// eachRange calls visit for each flushed range of a root's streams.
+func (c *copySearch) eachRange(ctx context.Context, root *manifest.Root, visit visitor) error {
 	return manifest.Each(objstore.ReadOnce(ctx), c.store, root, func(_ string, entry []byte) error {
 		e, err := stream.DecodeEntry(entry)
 		if err != nil {
 			return err
 		}
-		s := e.Flushed()
+		s, info := e.Flushed(), e.Info()
 		from := s.From
 		for _, extent := range s.Extents {
-			if err := visit(incarnation{s.Name, s.ID}, span{from, extent.To}, coldobject.Of(root.Group, extent.Object).Key()); err != nil {
+			if err := visit(&info, span{from, extent.To}, coldobject.Of(root.Group, extent.Object).Key()); err != nil {
 				return err
 			}
 			from = extent.To

@@ -102,8 +102,9 @@ func (o *Origin) leader(of leadership) string {
 	return ""
 }
 
-// sameOffsets returns the position up to which two states of an incarnation give its bytes the same offsets.
-func sameOffsets(a, b *stream.Info) uint64 {
+// SameOffsets returns the position up to which two states of an incarnation give its bytes the
+// same offsets.
+func SameOffsets(a, b *stream.Info) uint64 {
 	same, changes := min(a.Tail, b.Tail), []uint64{0}
 	for _, h := range []*stream.OffsetHistory{a.History, b.History} {
 		for ; h != nil; h = h.Before {

@@ -117,7 +117,7 @@ func (q *query) addWitness(s *survey, b *tableBlock, e stream.Entry) {
 	}
 	w := &witness{
 		place: s, tail: info.Tail, digest: info.Digest,
-		offsets: sameOffsets(&info, &stream.Info{ID: t.ID, Tail: t.Tail, History: t.History}),
+		offsets: SameOffsets(&info, &stream.Info{ID: t.ID, Tail: t.Tail, History: t.History}),
 	}
 	w.ours = slices.ContainsFunc(b.of, t.Origin.sharesLog) && !t.contradicts(w) &&
 		!s.otherLeader(t.Origin, coldobject.ID{Group: b.group, Object: b.block.Object})
