@@ -55,7 +55,7 @@ func (s source) index(ctx context.Context, object uint64, size int64) (*coldobje
 		if err != nil {
 			return nil, err
 		}
-		size = found.Size
+		return readIndex(ctx, s.of(object), s.id(object), found.Size)
 	}
 	return coldobject.ReadIndex(ctx, s.of(object), s.id(object), size)
 }

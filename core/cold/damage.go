@@ -79,7 +79,7 @@ func (d Damage) read(ctx context.Context, source objstore.Source) (Damage, error
 	if err != nil {
 		return d, err
 	}
-	index, err := coldobject.ReadIndex(ctx, source, id, object.Size)
+	index, err := readIndex(ctx, source, id, object.Size)
 	if err != nil || d.Index {
 		return Damage{Key: d.Key, Index: true}, err
 	}
@@ -94,6 +94,22 @@ func (d Damage) read(ctx context.Context, source objstore.Source) (Damage, error
 		}
 	}
 	return d, nil
+}
+
+// readIndex is like coldobject.ReadIndex, for a size that the store has reported. That may be the
+// size of one member's truncated copy, which proves nothing until the store has tried to heal it.
+func readIndex(ctx context.Context, source objstore.Source, id coldobject.ID, size int64) (*coldobject.Index, error) {
+	index, err := coldobject.ReadIndex(ctx, source, id, size)
+	if !coldobject.IsCorrupt(err) {
+		return index, err
+	}
+	switch now, failure := source.Store.Stat(objstore.Reread(ctx), source.Key); {
+	case failure != nil:
+		return nil, failure
+	case now.Size != size:
+		return coldobject.ReadIndex(ctx, source, id, now.Size)
+	}
+	return nil, err
 }
 
 const (

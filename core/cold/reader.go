@@ -119,13 +119,7 @@ func (r *Reader) index(ctx context.Context, id coldobject.ID) (*coldobject.Index
 	if err != nil {
 		return nil, err
 	}
-	index, err := coldobject.ReadIndex(ctx, r.source(id), id, object.Size)
-	if coldobject.IsCorrupt(err) {
-		// The size may be that of a truncated copy, which the failed read has had replaced.
-		if now, failure := r.store.Stat(objstore.Reread(ctx), id.Key()); failure == nil && now.Size != object.Size {
-			index, err = coldobject.ReadIndex(ctx, r.source(id), id, now.Size)
-		}
-	}
+	index, err := readIndex(ctx, r.source(id), id, object.Size)
 	r.damage.note(id, Damage{Index: true}, err)
 	r.count.index(err)
 	if err != nil {
@@ -141,7 +135,7 @@ func (r *Reader) forget(id coldobject.ID) {
 	r.blocks.Forget(id)
 }
 
-func (r *Reader) source(id coldobject.ID) coldobject.Source {
+func (r *Reader) source(id coldobject.ID) objstore.Source {
 	return objstore.Source{Store: r.store, Key: id.Key()}
 }
 

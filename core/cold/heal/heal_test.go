@@ -323,3 +323,11 @@ func TestRetryHealsOnceAPeerIsBack(t *testing.T) {
 		}
 	})
 }
+
+func TestAnEmptyCopyProvesNoLossWhileAPeerIsSilent(t *testing.T) {
+	c := newCluster(t, false, emptied, intact)
+	c.asked = func(string) error { return objstore.ErrUnavailable }
+	if err := c.lookUp(t, c.members[0]); cold.IsLost(err) || !errors.Is(err, objstore.ErrUnavailable) {
+		t.Errorf("the read of the index returns %v, want a temporary error", err)
+	}
+}

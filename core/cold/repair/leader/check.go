@@ -95,6 +95,9 @@ func (n *Node) check(ctx context.Context, key string) (condition, error) {
 func (n *Node) probe(ctx context.Context, key string) (condition, error) {
 	objstore.Forget(n.options.Objects, key)
 	object, err := n.options.Objects.Stat(ctx, key)
+	if err == nil && object.Size == 0 { // another member may have a better copy
+		object, err = n.options.Objects.Stat(objstore.Reread(ctx), key)
+	}
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
 		return missing, nil
