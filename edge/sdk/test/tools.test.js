@@ -196,6 +196,25 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: no tool starts after an error between a model's calls`, async () => {
+    for (const before of ["call-0", "call-1", "finish"]) {
+      const backend = new Backend(stack, oneStep("server", "server"));
+      const { doStream } = backend.model;
+      backend.model.doStream = async (request) => {
+        backend.model.doStream = doStream;
+        const transform = (chunk, to) => ((chunk.toolCallId ?? chunk.type) === before && to.enqueue({ type: "error", error: "broken" }), to.enqueue(chunk));
+        return { stream: (await doStream(request)).stream.pipeThrough(new TransformStream({ transform })) };
+      };
+      const { chat } = open(backend);
+      await chat.sendMessage(backend.questions[0], named);
+      assert.ok(chat.error);
+      assert.deepEqual(await reloaded(backend), backend.outcome(chat, []));
+      await chat.sendMessage();
+      assert.deepEqual([before, chat.error, backend.runs, backend.prompts.length], [before, undefined, [], 2]);
+      assert.deepEqual(await reloaded(backend), backend.outcome(chat, []));
+    }
+  });
+
   test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
     for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
