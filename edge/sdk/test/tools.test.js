@@ -215,6 +215,24 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: the model does not get an interrupted tool's preliminary output as its result`, async () => {
+    for (const retry of [true, false]) {
+      const backend = new Backend(stack, { turns: [...steps("server").turns, []] });
+      backend.tools.server.execute = async function* () {
+        yield "halfway";
+        await new Promise(() => {});
+      };
+      const { chat } = open(backend);
+      const answered = chat.sendMessage(backend.questions[0], named);
+      await until(() => chat.lastMessage?.parts.at(-1)?.preliminary);
+      await Promise.all([backend.stop(), answered]);
+      await chat.sendMessage(retry ? undefined : backend.questions[1]);
+      assert.ifError(chat.error);
+      assert.deepEqual(backend.prompts.at(-1).match(/halfway|outcome is unknown/g), ["outcome is unknown"]);
+      if (retry) assert.deepEqual(backend.outcome(chat, []), await reloaded(backend));
+    }
+  });
+
   test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
     for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);

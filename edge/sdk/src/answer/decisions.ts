@@ -28,8 +28,8 @@ function withInterrupted(own: Message, calls: Fields[]): Message {
   return calls.length === 0 ? own : { ...own, parts: own.parts.map((part) => (calls.includes(part) ? { ...part, ...unknown } : part)) };
 }
 
-/** Returns the message with an error for each call that a failed answer has left without a result. Models refuse such calls. */
-export const withoutOpenCalls = (own: Message): Message => withInterrupted(own, lastCalls(own.parts).filter(({ state }) => state === "input-available"));
+/** Returns the message with an error for each call that a failed answer has left without a result. Models refuse such calls, or take a preliminary output for the result. */
+export const withoutOpenCalls = (own: Message): Message => withInterrupted(own, lastCalls(own.parts).filter(({ state, preliminary }) => state === "input-available" || preliminary));
 
 /** Returns the message with an error for each call without a result that an earlier follow-up, which continued `earlier`, may have begun. */
 export function withoutUsedApprovals(own: Message, earlier: Message): Message {
