@@ -233,6 +233,25 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: a follow-up to an earlier message leaves the later ones as they are`, async () => {
+    for (const interrupted of [true, false]) {
+      const [backend, page] = await asked({ turns: [...steps("guarded").turns, []] }, 1);
+      const { chat } = page;
+      const { id } = chat.lastMessage.parts.at(-1).approval;
+      if (interrupted) {
+        backend.tools.guarded.execute = async () => (backend.runs.push("0") === 1 ? (await backend.stop(), new Promise(() => {})) : 1);
+        await approve(page);
+        await until(() => chat.error);
+      }
+      await chat.sendMessage(backend.questions[1]);
+      const later = chat.messages.slice(2);
+      if (!interrupted) await chat.addToolApprovalResponse({ id, approved: true });
+      await chat.sendMessage();
+      assert.deepEqual([chat.error, chat.messages.slice(2), backend.runs], [undefined, later, ["0"]]);
+      assert.deepEqual(backend.outcome({ messages: chat.messages.slice(0, 2) }, []), await reloaded(backend, named));
+    }
+  });
+
   test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
     for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
