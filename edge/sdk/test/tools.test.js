@@ -252,6 +252,22 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: a retry starts nothing while a call awaits the page, and says why`, async () => {
+    for (const tools of [["guarded"], ["client"], ["guarded", "guarded"]]) {
+      const [backend, page] = await asked(oneStep(...tools), 1, { onToolCall() {} });
+      const { chat } = page;
+      const want = await reloaded(backend, { metadata: { earlier: true } });
+      for (const { toolCallId, approval } of chat.lastMessage.parts.slice(-tools.length)) {
+        await chat.sendMessage();
+        assert.deepEqual([chat.error.status, chat.error.message, backend.runs], [409, "A tool call awaits your approval or answer.", []]);
+        assert.deepEqual(await reloaded(backend, { metadata: { earlier: true } }), want);
+        await (approval ? chat.addToolApprovalResponse({ id: approval.id, approved: true }) : chat.addToolOutput({ tool: "client", toolCallId, output: 1 }));
+      }
+      await until(() => chat.status === "ready" && textOf(chat).endsWith("END"));
+      assert.deepEqual(backend.outcome(chat, []), await reloaded(backend));
+    }
+  });
+
   test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
     for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);
