@@ -268,6 +268,16 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: a tab that retries without another's decision is outdated`, async () => {
+    const [backend, first, { chat }] = await asked(steps("guarded"), 2);
+    await approve(first);
+    await ended(first);
+    await chat.sendMessage();
+    assert.equal(chat.error?.code, "message-outdated");
+    await chat.resumeStream();
+    assert.deepEqual([backend.outcome(chat, []), backend.runs], [backend.outcome(first.chat, []), ["0"]]);
+  });
+
   test(`AI SDK ${version}: a stale tab's approval leaves the latest answer as it is`, async () => {
     for (const next of [(chat, { questions }) => chat.sendMessage(questions[1]), (chat) => chat.regenerate()]) {
       const [backend, first, second] = await asked({ turns: [...oneStep("guarded").turns, []] }, 2);

@@ -1,6 +1,7 @@
 // Compares a page's approvals and results with those of a stored follow-up. The stored ones count.
 import type { Fields, Message } from "./format.js";
 import { hasResult, lastCalls, resultOf } from "./message.js";
+import { outdatedError } from "./progress.js";
 
 const approved = (part: Fields | undefined): boolean | undefined => (part?.approval as { approved?: boolean } | undefined)?.approved;
 
@@ -10,11 +11,12 @@ function pairs(own: Message, stored: Message): [Fields, Fields][] {
   return lastCalls(own.parts).flatMap((part) => calls.filter(({ toolCallId }) => toolCallId === part.toolCallId).map((other): [Fields, Fields] => [part, other]));
 }
 
-/** Throws if the user has decided otherwise in the stored message. Version 6 of the AI SDK has no chunk that could correct the page. */
+/** Throws if the user has decided otherwise in the stored message, or only there. Version 6 of the AI SDK has no chunk that could correct the page. */
 export function checkApprovals(own: Message, stored: Message): void {
   if (pairs(own, stored).some(([part, other]) => approved(other) !== undefined && approved(part) === !approved(other))) {
     throw Object.assign(new Error("Another tab has decided otherwise, and its decision counts. Reload to see it."), { code: "approval-conflict" });
   }
+  if (pairs(own, stored).some(([part, other]) => approved(other) !== undefined && part.state === "approval-requested")) throw outdatedError();
 }
 
 /** Returns the chunks that replace the page's results with the stored ones. */

@@ -55,6 +55,8 @@ export function canJoin(message: Message, answer: Answer): boolean {
 
 const outdated = "message-outdated";
 
+export const outdatedError = (): Error => Object.assign(new Error("The answer has gone on without this page. Reload to see it."), { code: outdated });
+
 export const isOutdated = (error: unknown): boolean => (error as { code?: unknown } | null)?.code === outdated;
 
 /**
@@ -63,6 +65,6 @@ export const isOutdated = (error: unknown): boolean => (error as { code?: unknow
  */
 export async function checkIsCurrent(message: Message, newest: Answer): Promise<void> {
   await newest.until(() => isBehind(message, newest));
-  if (isBehind(message, newest)) throw Object.assign(new Error("The answer has gone on without this page. Reload to see it."), { code: outdated });
+  if (isBehind(message, newest)) throw outdatedError();
   if (typeof newest.end === "object") throw newest.end.error;
 }
