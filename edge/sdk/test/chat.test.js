@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import { createRequire } from "node:module";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import { answers, manyParts } from "./answers.js";
@@ -23,8 +24,11 @@ test("a reload shows the whole answer after a few updates for each part", async 
   }
 });
 
-test("a chat with tools, whose backend is on another origin, is the same after reloads", async (t) => {
-  const [stack, browser] = [await stackOf("ai"), await launch()];
+const { resolve } = createRequire(`${process.env.URSULA_TEST_SDK}/../../integration/client/`);
+const versions = [[6, "ai", {}], [7, "ai7", { ai: resolve("ai7"), "@ai-sdk/react": resolve("ai7-react") }]];
+
+for (const [version, name, alias] of versions) test(`AI SDK ${version}: a chat with tools, whose backend is on another origin, is the same after reloads`, async (t) => {
+  const [stack, browser] = [await stackOf(name), await launch()];
   let backend;
   const other = createServer(async (incoming, outgoing) => {
     const { method, headers, url } = incoming;
@@ -38,7 +42,7 @@ test("a chat with tools, whose backend is on another origin, is the same after r
   const site = await serve("tools.page.js", async ({ url }, response) => {
     if (url === "/stop") return (await backend.stop(), response.end());
     return url.startsWith("/load") && response.end(JSON.stringify({ id: backend.id, api, ...(await backend.load(url.endsWith("saved"))) }));
-  }, { define: { "process.env.NODE_ENV": '"production"' } });
+  }, { alias, define: { "process.env.NODE_ENV": '"production"' } });
   process.env.PAGE_ORIGIN = new URL(site).origin;
   const page = await (await browser.newContext()).newPage();
 
