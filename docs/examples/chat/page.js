@@ -15,7 +15,7 @@ const view = { messages: [], failures: new Map(), loaded: false, turns: 0, stall
 /** @param {Partial<typeof view>} change */
 const update = (change) => draw(Object.assign(view, change));
 
-// With React, `useChat({ id, transport })` takes the place of this state and of the class below.
+// With React, the `Chat` of `@ai-sdk/react` takes the place of this state and of the class below.
 /** @type {ChatState<UIMessage>} */
 const state = {
   status: "ready",

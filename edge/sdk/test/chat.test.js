@@ -1,14 +1,18 @@
 // A reload of a React chat, with the real useChat.
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
+import { signUrl } from "@ursula/sdk";
+import { writeAnswer } from "@ursula/sdk/ai";
 import { answers, manyParts } from "./answers.js";
 import { replay, textOf } from "./chat.js";
 import { load, serve } from "./devices.js";
 import { launch } from "./engines.js";
+import { create, fresh, json, secret, server } from "./setup.js";
 import { Backend, scriptOf, stackOf } from "./tools.js";
 
 test("a reload shows the whole answer after a few updates for each part", async (t) => {
@@ -26,6 +30,28 @@ test("a reload shows the whole answer after a few updates for each part", async 
 
 const { resolve } = createRequire(`${process.env.URSULA_TEST_SDK}/../../integration/client/`);
 const versions = [[6, "ai", {}], [7, "ai7", { ai: resolve("ai7"), "@ai-sdk/react": resolve("ai7-react") }]];
+
+for (const [version, , alias] of versions) test(`AI SDK ${version}: the guide's page repeats no part when it resumes within a tool's input`, async (t) => {
+  const [name, browser] = [fresh(), await launch()];
+  t.after(() => browser.close());
+  const chunks = [{ type: "start", messageId: "m" }, { type: "start-step" }, { type: "tool-input-start", toolCallId: "c", toolName: "server" }, { type: "error", errorText: "cut" }];
+  await writeAnswer(await create(name, json), ReadableStream.from(chunks), { messages: [] });
+  const history = [{ id: "m", role: "assistant", parts: [{ type: "step-start" }, { type: "tool-server", toolCallId: "c", state: "input-streaming" }] }];
+  const [outside, inside] = /```ts\n([^]*?)```/.exec(readFileSync(`${process.env.URSULA_TEST_SDK}/../../docs/use/ai-chat.md`, "utf8"))[1].split(/\/\/ In a component.*/);
+  writeFileSync(new URL(`${name}.js`, import.meta.url), `${outside}
+    import { createElement } from "react";
+    import { createRoot } from "react-dom/client";
+    function Page({ id, history }) {
+      ${inside}
+      if (error) window.result = JSON.stringify([messages, error.message]);
+    }
+    createRoot(document.createElement("div")).render(createElement(Page, ${JSON.stringify({ id: name, history })}));`);
+  const site = await serve(`${name}.js`, async ({ url, headers }, response) => {
+    return url.startsWith("/api/") && response.writeHead((headers["answer-id"] ?? name) === name ? 200 : 204, { Location: await signUrl(server, secret, { name, seconds: 3600 }) }).end();
+  }, { alias });
+  const page = await load(await (await browser.newContext()).newPage(), site, "result");
+  assert.deepEqual(JSON.parse(await page.evaluate(() => window.result)), [history, "cut"]);
+});
 
 for (const [version, name, alias] of versions) test(`AI SDK ${version}: a chat with tools, whose backend is on another origin, is the same after reloads`, async (t) => {
   const [stack, browser] = [await stackOf(name), await launch()];
