@@ -671,6 +671,54 @@ class Writers(Case):
         self.assertEqual((added, threading.active_count()), (256, threads))
 
 
+class Heartbeats(Case):
+    """Cancels the wait for an iterator sooner than its request can end."""
+
+    async def beat(self, steps: Any) -> Any:
+        for _ in range(1000):
+            with suppress(TimeoutError):
+                return await asyncio.wait_for(anext(steps), 0.01)
+        self.fail("there were only heartbeats")
+
+    def slow(self) -> AsyncBucket:
+        async def delay(request: httpx.Request) -> httpx.Response:
+            await asyncio.sleep(0.1)
+            del request.extensions["trace"]  # which is asynchronous
+            return forward(request)
+
+        http = httpx.AsyncClient(transport=httpx.MockTransport(delay))
+        return AsyncBucket(server, bucket=self.name, http=http)
+
+    def test_a_slow_response_arrives(self) -> None:
+        self.stream.append(1)
+        batches = self.slow().stream(self.stream.name).read()
+        self.assertEqual(asyncio.run(self.beat(batches)).messages, [1])
+        self.assertIn("stream_id", asyncio.run(self.beat(self.slow().streams())))
+
+    def test_a_silent_server_is_noticed(self) -> None:
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}"
+
+        async def main() -> None:
+            async with AsyncBucket(url, retry_for=1) as bucket:
+                await self.beat(bucket.stream("s").read())
+
+        self.assertRaisesRegex(UnavailableError, "Timeout", asyncio.run, main())
+
+    def test_a_late_caller_misses_nothing(self) -> None:
+        async def main() -> None:
+            batches = self.slow().stream(self.stream.name).read()
+            with self.assertRaises(TimeoutError):
+                await asyncio.wait_for(anext(batches), 0.01)
+            await asyncio.sleep(0.4)
+            self.assertEqual([batch.messages async for batch in batches], [[1]])
+
+        self.stream.append(1)
+        for seconds in 0, 0.3:  # before and after the response
+            with mock.patch("ursula._steps.LINGER_SECONDS", seconds):
+                asyncio.run(main())
+
+
 class Cancellations(Case):
     """Cancels a task after each number of turns of the loop, behind a relay."""
 
