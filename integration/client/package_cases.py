@@ -608,6 +608,28 @@ class Writers(Case):
             writer.add(2)
         self.assertEqual(messages(self.stream), ["new"])
 
+    def test_it_does_not_continue_after_lost_messages(self) -> None:
+        headers = {"Stream-Identity": str(self.stream.head().identity)}
+
+        def restore() -> None:
+            self.stream.delete()
+            client.put(self.stream.url, headers=headers, json=[0]).raise_for_status()
+
+        self.stream.append("lost before the writer")
+        restore()
+        with (
+            self.assertRaisesRegex(UrsulaError, "restored"),
+            self.stream.writer() as writer,
+        ):
+            writer.add(1)
+            writer.flush()
+            restore()
+            self.stream.set_attrs({"title": "restored twice"})
+            writer.add(2)
+        self.assertEqual(self.stream.attrs()["title"], "restored twice")
+        self.stream.append("next")
+        self.assertEqual(messages(self.stream), [0, "next"])
+
     def test_a_closed_generator_reports_what_it_drops(self) -> None:
         def relay() -> Generator[None, None, None]:
             with self.stream.writer(interval=3600) as writer:

@@ -47,7 +47,9 @@ class Appender:
         path: str,
         headers: Mapping[str, object],
         body: bytes,
+        series: set[str],
     ) -> httpx.Response:
+        """Series collects the producers of appends that must have no gap between them."""
         retries = Retries(connection, min(connection.retry_for, RETRY_FOR))
         pool = self._pools.setdefault(os.getpid(), _Pool())
         producer, stored = pool.take(path), False
@@ -67,9 +69,12 @@ class Appender:
                 try:
                     response = await retries.attempt(request, _is_appended)
                     stored = True
+                    series.add(producer.id)
                     return response
                 except FAILURES as error:
                     if _forgot(error) and producer.seq > 0 and not uncertain:
+                        if producer.id in series:
+                            raise _lost() from error
                         producer = _Producer()
                     elif is_lasting(error):
                         if uncertain and not _settles(error):
@@ -152,6 +157,11 @@ def _settles(error: Exception) -> bool:
         and error.code != ""
         and not _forgot(error)
     )
+
+
+def _lost() -> UrsulaError:
+    detail = "the stream was restored or replaced, and may lack earlier messages"
+    return UrsulaError(409, "producer-sequence-gap", detail)
 
 
 def _unknown(error: Exception) -> UnknownOutcomeError:

@@ -72,8 +72,8 @@ class AsyncStream:
         return AsyncWriter(self._connection.runtime, self._bind, interval)
 
     async def _bind(self) -> Append:
-        """Return an append that no later stream of this name accepts."""
-        return partial(self._append, identity=await self._identity())
+        """Return an append that fails if the stream is replaced, or loses earlier ones."""
+        return partial(self._append, identity=await self._identity(), series=set())
 
     async def _identity(self) -> str | None:
         try:
@@ -235,6 +235,7 @@ class AsyncStream:
         close: bool = False,
         record_match: int | None = None,
         identity: str | None = None,
+        series: set[str] | None = None,
     ) -> str:
         headers = {
             "Content-Type": content_type,
@@ -242,8 +243,9 @@ class AsyncStream:
             "Stream-Identity-Match": identity,
             "Stream-Record-Match": record_match,
         }
+        series = set() if series is None else series
         answer = await self._appender.append(
-            self._connection, self._path, headers, body
+            self._connection, self._path, headers, body, series
         )
         return answer.headers["Stream-Next-Offset"]
 
