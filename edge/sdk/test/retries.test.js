@@ -151,3 +151,16 @@ test("a provider takes a proxy's 501 for an outage, and does not call onError", 
   await provider.destroy();
   assert.deepEqual([causes[0].status, errors], [501, []]);
 });
+
+test("a deletion keeps its condition in each attempt, or makes only one", async () => {
+  for (const maxRetries of [0, 2]) {
+    const sent = [];
+    const fetch = (_, { headers }) => {
+      sent.push(headers.get("Stream-Identity-Match"));
+      return transports["connection-reset"]();
+    };
+    const stream = new Bucket(server, { fetch, backoff: { ...quick, maxRetries, onFailedAttempt: () => undefined } }).stream("a");
+    await assert.rejects(stream.handle({ headers: { "Stream-Identity-Match": "old" } }).delete(), /fetch failed/);
+    assert.deepEqual(sent, Array(maxRetries + 1).fill("old"));
+  }
+});
