@@ -180,6 +180,23 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     assert.ok(codes.includes("message-outdated"));
   });
 
+  test(`AI SDK ${version}: a page that has stopped within a call is outdated, also if another tab has answered it`, async () => {
+    for (const [tool, state] of [["client", "input-streaming"], ["guarded", "input-streaming"], ["guarded", "input-available"]]) for (const answered of [false, true]) {
+      const [backend, other, { chat }] = await asked(oneStep(tool), 2, { onToolCall() {} });
+      const { type, toolCallId, input } = chat.lastMessage.parts.at(-1);
+      const parts = chat.lastMessage.parts.with(-1, { type, toolCallId, state, input: state === "input-available" ? input : {} });
+      chat.setMessages(chat.messages.with(-1, { ...chat.lastMessage, parts }));
+      if (answered) {
+        await (tool === "guarded" ? approve(other) : other.chat.addToolOutput({ tool, toolCallId, output: 1 }));
+        await ended(other);
+      }
+      await chat.sendMessage();
+      assert.deepEqual([tool, state, answered, chat.error?.code, backend.prompts.length], [tool, state, answered, "message-outdated", answered ? 2 : 1]);
+      await chat.resumeStream();
+      assert.deepEqual(backend.outcome(chat, []), backend.outcome(other.chat, []));
+    }
+  });
+
   test(`AI SDK ${version}: a retry gives an interrupted server-side call an error`, async () => {
     for (const tools of [["server"], ["client", "server"]]) {
       const backend = new Backend(stack, steps(...tools));

@@ -7,6 +7,13 @@ const isTool = ({ toolCallId }: Fields): boolean => toolCallId !== undefined;
 
 export const hasFailed = ({ chunks }: { chunks: readonly Fields[] }): boolean => chunks.some(({ type }) => type === "error" || type === "abort");
 
+/** Returns the fields by which a chunk advances its call. */
+function effectOf(chunk: Fields): Partial<Fields> {
+  if (isResult(chunk) || chunk.type === "tool-input-error") return { state: "output-available", preliminary: false };
+  if (chunk.type === "tool-input-available") return { state: "input-available" };
+  return chunk.type === "tool-approval-request" ? { approval: {} } : {};
+}
+
 /** Returns as much of the parts after an answer as a comparison needs. A page reads nothing after an error. */
 function partsAfter({ continues, chunks }: Answer): Fields[] {
   const parts = (continues?.parts ?? []).map((part) => ({ ...part }));
@@ -18,8 +25,8 @@ function partsAfter({ continues, chunks }: Answer): Fields[] {
     if (type === "error") break;
     if (type === "reset-step") parts.length -= lastStep(parts).length;
     else if (isTool(chunk)) {
-      if (phase === "input" && !lastStep(parts).some(sameCall)) parts.push({ type, toolCallId });
-      if (isResult(chunk)) Object.assign(parts.filter(sameCall).at(-1) ?? {}, { state: "output-available", preliminary: false });
+      if (phase === "input" && !lastStep(parts).some(sameCall)) parts.push({ type, toolCallId, state: "input-streaming" });
+      Object.assign(parts.filter(sameCall).at(-1) ?? {}, effectOf(chunk));
     } else if (kind === "text" || kind === "reasoning") {
       const name = `${kind} ${String(id)}`;
       const part = (phase === "start" ? undefined : texts.get(name)) ?? { type: kind, text: "" };
@@ -37,12 +44,21 @@ function extent(parts: readonly Fields[]): { calls: number; tail: string } {
   return { calls: parts.filter(isTool).length, tail: parts.slice(parts.map(isTool).lastIndexOf(true) + 1).map(textOf).join("") };
 }
 
-/** Reports whether the page lacks a call, a result or text that the answer has. */
+/** Reports whether a call that is open in the page `lacks` something of its stored version. Both lists have the same calls. */
+function someOpenCall(own: readonly Fields[], stored: readonly Fields[], lacks: (call: Fields, other: Fields) => boolean): boolean {
+  const others = stored.filter(isTool);
+  return own.filter(isTool).some((call, index) => !hasResult(call) && lacks(call, others[index] ?? call));
+}
+
+/** Reports whether a call lacks the end of its input, or its request for approval. Only a resume gives the page those. */
+const isPartial = (call: Fields, other: Fields): boolean => (call.state === "input-streaming" && other.state !== call.state) || (!call.approval && Boolean(other.approval));
+
+/** Reports whether the page lacks a call, a part of one, a result or text that the answer has. */
 export function isBehind(message: Message, answer: Answer): boolean {
   const parts = partsAfter(answer);
-  const [own, stored, results] = [extent(message.parts), extent(parts), message.parts.filter(isTool).map(hasResult)];
+  const [own, stored] = [extent(message.parts), extent(parts)];
   if (own.calls !== stored.calls) return own.calls < stored.calls;
-  return !own.tail.startsWith(stored.tail) || parts.filter(isTool).some((part, index) => hasResult(part) && !results[index]);
+  return !own.tail.startsWith(stored.tail) || someOpenCall(message.parts, parts, (call, other) => hasResult(other) || isPartial(call, other));
 }
 
 /** Reports whether the answer begins where the page is, and has or may get something new for it. */
@@ -50,7 +66,8 @@ export function canJoin(message: Message, answer: Answer): boolean {
   const before = answer.continues?.parts ?? [];
   const [own, stored] = [extent(message.parts), extent(before)];
   const begun = (parts: readonly Fields[]): number => parts.filter(({ state }) => state === "streaming").length; // a text may still be empty
-  return own.calls === stored.calls && own.tail === stored.tail && begun(message.parts) <= begun(before) && (!answer.end || isBehind(message, answer));
+  if (own.calls !== stored.calls || someOpenCall(message.parts, before, isPartial)) return false;
+  return own.tail === stored.tail && begun(message.parts) <= begun(before) && (!answer.end || isBehind(message, answer));
 }
 
 const outdated = "message-outdated";
