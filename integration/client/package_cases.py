@@ -15,9 +15,9 @@ import time
 import unittest
 import uuid
 import warnings
-from collections.abc import Callable, Generator
+from collections.abc import AsyncIterator, Callable, Generator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import asynccontextmanager, closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -711,11 +711,53 @@ class Heartbeats(Case):
         http = httpx.AsyncClient(transport=httpx.MockTransport(delay))
         return AsyncBucket(server, bucket=self.name, http=http)
 
+    @asynccontextmanager
+    async def waiting(self, read: Any) -> AsyncIterator[tuple[Any, asyncio.Task[Any]]]:
+        """Yield an iterator and the task that reads it. Its connection must then end."""
+        readers: asyncio.Queue[Any] = asyncio.Queue()
+        self.enterContext(mock.patch("ursula._steps.LINGER_SECONDS", 3600))
+        silent = await asyncio.start_server(
+            lambda *pair: readers.put_nowait(pair), "127.0.0.1", 0
+        )
+        url = f"http://127.0.0.1:{silent.sockets[0].getsockname()[1]}"
+        async with silent, AsyncBucket(url) as bucket, asyncio.timeout(20):
+            batches = bucket.stream("s").read(live=True)
+            task = asyncio.create_task(read(batches))
+            reader, writer = await readers.get()
+            with closing(writer):
+                await reader.readline()
+                yield batches, task
+                await reader.read()
+
     def test_a_slow_response_arrives(self) -> None:
         self.stream.append(1)
         batches = self.slow().stream(self.stream.name).read()
         self.assertEqual(asyncio.run(self.beat(batches)).messages, [1])
         self.assertIn("stream_id", asyncio.run(self.beat(self.slow().streams())))
+
+    def test_each_wait_may_have_its_own_task(self) -> None:
+        self.stream.append(1)
+        batches = self.slow().stream(self.stream.name).read()
+
+        class InTasks:
+            async def wait(self) -> Any:
+                return await anext(batches)
+
+            def __anext__(self) -> Any:
+                return asyncio.create_task(self.wait())
+
+        self.assertEqual(asyncio.run(self.beat(InTasks())).messages, [1])
+
+    def test_the_request_ends_with_its_task(self) -> None:
+        async def plain(batches: Any) -> None:
+            await anext(batches)
+
+        async def main(read: Any) -> None:
+            async with self.waiting(read) as (_, task):
+                task.cancel()
+
+        for read in plain, self.beat:
+            asyncio.run(main(read))
 
     def test_a_silent_server_is_noticed(self) -> None:
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
@@ -780,9 +822,11 @@ class Cancellations(Case):
                     await asyncio.wait([task])
                     self.assertEqual(task.cancelled(), cancelled, turns)
                     await stream.append(["next", turns])
-                while connections or len(asyncio.all_tasks()) > 1:
-                    await asyncio.sleep(0.01)
+                async with asyncio.timeout(30):
+                    while connections or len(asyncio.all_tasks()) > 1:
+                        await asyncio.sleep(0.01)
 
+        self.enterContext(mock.patch("ursula._steps.LINGER_SECONDS", 3600))
         # A socket that only the garbage collector closes counts too.
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", ResourceWarning)
@@ -804,6 +848,18 @@ class Cancellations(Case):
                 pass
 
         self.cancel_everywhere(read)
+
+    def test_a_live_read_with_heartbeats(self) -> None:
+        async def relay(batches: Any) -> None:
+            while True:
+                waiting = asyncio.ensure_future(anext(batches))
+                try:
+                    await asyncio.sleep(0)
+                finally:
+                    waiting.cancel()
+                await asyncio.wait([waiting])
+
+        self.cancel_everywhere(lambda stream, _: relay(stream.read("now", live=True)))
 
     def test_a_writer(self) -> None:
         async def write(stream: Any, n: int) -> None:

@@ -7,6 +7,8 @@ of the stream or the listing.
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
+from contextlib import suppress
+from functools import partial
 from typing import Any, Generic, TypeVar
 
 from ._runtime import finish
@@ -22,17 +24,20 @@ class _Lingering(Generic[T]):
     """Runs a step in a task, which the next call takes over from a cancelled one.
 
     Otherwise each heartbeat of the caller would restart the request and its timeouts.
+    The step ends with the caller's task, but only once: an iterator that is used after
+    that may have a new task for each heartbeat.
     """
 
     def __init__(self, step: Step[T]) -> None:
         self._step = step
         self._task: asyncio.Task[T] | None = None
         self._timer: asyncio.TimerHandle | None = None
+        self._caller: asyncio.Task[Any] | None = None
+        self._outlives_callers = False
 
-    async def run(self) -> T:
+    async def run(self, caller: asyncio.Task[Any] | None) -> T:
         loop = asyncio.get_running_loop()
-        if self._timer:
-            self._timer.cancel()
+        self._stop_watching()
         if self._task and self._task.get_loop() is not loop:
             self.abandon()
         if not self._task or self._task.cancelled():
@@ -45,11 +50,27 @@ class _Lingering(Generic[T]):
         except asyncio.CancelledError:
             self._task = task
             self._timer = loop.call_later(LINGER_SECONDS, self.abandon)
+            if caller and not self._outlives_callers:
+                self._caller = caller
+                caller.add_done_callback(self._caller_ended)
             raise
         return task.result()
 
+    def _caller_ended(self, caller: asyncio.Task[Any]) -> None:
+        if caller is self._caller:  # or another has taken over meanwhile
+            self._outlives_callers = True
+            self.abandon()
+
+    def _stop_watching(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+        if self._caller:
+            self._caller.remove_done_callback(self._caller_ended)
+        self._timer = self._caller = None
+
     def abandon(self) -> None:
         """Cancel a step that nobody waits for. A finished one keeps its result."""
+        self._stop_watching()
         if self._task and not self._task.done():
             if not self._task.get_loop().is_closed():
                 self._task.cancel()
@@ -63,8 +84,12 @@ class AsyncSteps(AsyncIterator[T]):
         self._step, self._busy, self._closed = step, threading.Lock(), False
         self._lingering = _Lingering(step)
 
-    async def __anext__(self) -> T:
-        return await self._next(self._lingering.run)
+    def __anext__(self) -> Coroutine[Any, Any, T]:
+        # The wait_for of Python 3.11 runs the coroutine in a task of its own.
+        caller = None
+        with suppress(RuntimeError):  # no loop is running
+            caller = asyncio.current_task()
+        return self._next(partial(self._lingering.run, caller))
 
     async def _next(self, step: Step[T | None]) -> T:
         if not self._busy.acquire(blocking=False):
