@@ -759,6 +759,20 @@ class Heartbeats(Case):
         for read in plain, self.beat:
             asyncio.run(main(read))
 
+    def test_aclose_ends_a_wait(self) -> None:
+        async def read(batches: Any) -> list[Any]:
+            return [batch async for batch in batches]
+
+        async def main() -> None:
+            async with self.waiting(read) as (batches, task):
+                await batches.aclose()
+                self.assertEqual(await task, [])
+            async with self.waiting(anext) as (batches, task):
+                task.cancel()
+                await batches.aclose()
+
+        asyncio.run(main())
+
     def test_a_silent_server_is_noticed(self) -> None:
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"

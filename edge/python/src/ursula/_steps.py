@@ -35,7 +35,8 @@ class _Lingering(Generic[T]):
         self._caller: asyncio.Task[Any] | None = None
         self._outlives_callers = False
 
-    async def run(self, caller: asyncio.Task[Any] | None) -> T:
+    async def run(self, caller: asyncio.Task[Any] | None) -> T | None:
+        """Return the result of the step, or None if it is abandoned meanwhile."""
         loop = asyncio.get_running_loop()
         self._stop_watching()
         if self._task and self._task.get_loop() is not loop:
@@ -43,17 +44,19 @@ class _Lingering(Generic[T]):
         if not self._task or self._task.cancelled():
             self._task = loop.create_task(self._step())
             self._task.add_done_callback(lambda t: t.cancelled() or t.exception())
-        task, self._task = self._task, None
+        task = self._task
         try:
             if not task.done():
                 await asyncio.wait([task])
         except asyncio.CancelledError:
-            self._task = task
             self._timer = loop.call_later(LINGER_SECONDS, self.abandon)
             if caller and not self._outlives_callers:
                 self._caller = caller
                 caller.add_done_callback(self._caller_ended)
             raise
+        if self._task is not task:
+            return None
+        self._task = None
         return task.result()
 
     def _caller_ended(self, caller: asyncio.Task[Any]) -> None:
@@ -69,7 +72,7 @@ class _Lingering(Generic[T]):
         self._timer = self._caller = None
 
     def abandon(self) -> None:
-        """Cancel a step that nobody waits for. A finished one keeps its result."""
+        """Cancel the step. A finished one keeps its result."""
         self._stop_watching()
         if self._task and not self._task.done():
             if not self._task.get_loop().is_closed():
