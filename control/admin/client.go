@@ -55,6 +55,7 @@ var ErrUnavailable = errors.New("no node can do that now")
 // Methods may be called concurrently.
 type Client struct {
 	acceptLoss bool // see AcceptingLoss
+	probes     bool // see whileAlive
 
 	addresses []*url.URL
 	secret    string
@@ -172,7 +173,9 @@ func (c *Client) callEncoded(ctx context.Context, method, query string, encoded 
 		i := (first + n) % len(c.addresses)
 		to := c.addresses[i].JoinPath(path...)
 		to.RawQuery = strings.Trim(to.RawQuery+"&"+query, "&")
-		err := c.send(ctx, method, to, encoded, into)
+		alive, done := c.whileAlive(ctx, c.addresses[i])
+		err := c.send(alive, method, to, encoded, into)
+		done()
 		p := new(Problem)
 		if err == nil || errors.As(err, &p) && p.Status < http.StatusInternalServerError {
 			c.answered.Store(int32(i))

@@ -17,8 +17,13 @@ import (
 	"ursula/core/objstore"
 )
 
-// Repair returns the cluster as a repair uses it. Its requests have no time limit but that of their context.
-func (c *Client) Repair() repair.Cluster { return repairClient{client: c.patient()} }
+// Repair returns the cluster as a repair uses it. Its requests have no time limit but that of their context,
+// and go to the next node if one hangs.
+func (c *Client) Repair() repair.Cluster {
+	client := c.patient()
+	client.probes = true
+	return repairClient{client: client}
+}
 
 // memberIdle is how long an unused connection to a member stays open.
 const memberIdle = 5 * time.Second
