@@ -101,11 +101,7 @@ func adviseRepair(w io.Writer, all []error) {
 	var keys []string
 	for _, err := range damage {
 		if corrupt, ok := errors.AsType[*coldobject.CorruptionError](err); ok {
-			key := corrupt.Object // which lacks the prefix of a private object
-			if private := coldobject.PrivatePrefix + key; strings.Contains(err.Error(), private) {
-				key = private
-			}
-			keys = append(keys, key)
+			keys = append(keys, corrupt.Object)
 		}
 	}
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))

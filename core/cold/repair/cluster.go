@@ -102,7 +102,7 @@ type Query struct {
 	Group uint32 `json:"group"`
 	After string `json:"after,omitempty"` // Next of the previous page
 	// Suspects are keys of objects that the caller has found damaged. The leader checks those that the group needs, like
-	// those on the list of damage. Pass the same ones for each page.
+	// those on the list of damage. Pass the same ones for each page. A private object's prefix is optional.
 	Suspects []string `json:"suspects,omitempty"`
 }
 

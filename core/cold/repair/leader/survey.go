@@ -99,7 +99,7 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 		needed: make(map[string]repair.Object), suspects: make(map[string]bool),
 	}
 	for _, key := range suspects {
-		v.suspects[key] = true
+		v.suspects[key], v.suspects[coldobject.PrivatePrefix+key] = true, true
 	}
 	for _, note := range n.options.Damage() {
 		v.suspects[note.Key] = v.suspects[note.Key] || !note.Missing()
@@ -123,7 +123,7 @@ func (n *Node) survey(ctx context.Context, g cold.Group, suspects []string) (*su
 		return nil, err
 	}
 	for _, key := range suspects {
-		if _, ok := v.needed[key]; ok {
+		if v.needed[key].Key != "" || v.needed[coldobject.PrivatePrefix+key].Key != "" {
 			v.found.needed = append(v.found.needed, key)
 		}
 	}
