@@ -61,7 +61,7 @@ func NewRouter(self *Member, groups Groups, peers *Peers) *Router {
 // supported fails until all members can take part. Older ones have no repairs, and cannot divide ranges.
 func (r *Router) supported() error {
 	if r.peers != nil && r.groups.FeatureVersion() < feature.LargeGroups {
-		return fmt.Errorf("%w: the cluster's feature version is still %d", repair.ErrUnsupported, r.groups.FeatureVersion())
+		return fmt.Errorf("%w: the cluster's feature version is still %d, and rises shortly after the last upgrade", repair.ErrUnsupported, r.groups.FeatureVersion())
 	}
 	return nil
 }
