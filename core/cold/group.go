@@ -139,9 +139,9 @@ type Sweepable interface {
 // Chunk is a range of a stream's bytes that are in memory and are to be flushed.
 type Chunk = stream.FlushCandidate
 
-// recordEnds returns the positions in the stream at which the chunk's records end. A record is a message in a JSON
+// RecordEnds returns the positions in the stream at which the chunk's records end. A record is a message in a JSON
 // stream, and an append in any other stream.
-func recordEnds(c *Chunk) (ends []uint64) {
+func RecordEnds(c *Chunk) (ends []uint64) {
 	if !c.JSON {
 		return c.Ends
 	}

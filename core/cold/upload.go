@@ -186,7 +186,7 @@ func (u *uploader) putEnded(ctx context.Context, r *replica, key string, err err
 func rangesOf(chunks []Chunk) []coldobject.Range {
 	ranges := make([]coldobject.Range, len(chunks))
 	for i, c := range chunks {
-		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: recordEnds(&c)}
+		ranges[i] = coldobject.Range{Name: c.Name, ID: c.ID, From: c.From, To: c.To, Parts: c.Parts, Ends: RecordEnds(&c)}
 	}
 	return ranges
 }

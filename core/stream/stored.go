@@ -24,6 +24,16 @@ func (s *Snapshot) Stored(name Name) *Stored {
 	return st.describeStored()
 }
 
+// Unflushed returns the bytes of a stream that no cold object has. They are empty if there is no
+// such stream; check Err then.
+func (s *Snapshot) Unflushed(name Name) FlushCandidate {
+	st, ok := s.streams.Get(name)
+	if !ok || st.flushed() >= st.tail {
+		return FlushCandidate{}
+	}
+	return st.flushCandidate(st.flushed(), int64(st.tail-st.flushed()))
+}
+
 // EachStoredIn visits the streams that have ranges in the given objects, in the order of their names from the given one
 // on, until visit returns false. It may read the entries of all streams, and calls step for each. Check Err afterwards.
 func (s *Snapshot) EachStoredIn(objects map[uint64]bool, from Name, step func() bool, visit func(*Stored) bool) {

@@ -3,6 +3,7 @@ package storecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +14,9 @@ import (
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
+	"ursula/core/cold/search"
 	"ursula/core/objstore"
+	"ursula/core/restore"
 	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/infra/aws/s3"
@@ -28,7 +31,7 @@ type sourceList struct {
 
 	sources []repair.Source
 	inS3    []coldstore.Description
-	opened  []coldstore.Store
+	closers []func()
 }
 
 // open implements repair.Options.Open.
@@ -64,24 +67,44 @@ func (l *sourceList) add(s repair.Source, store objstore.Store, err error) {
 
 func (l *sourceList) addDirectory(ctx context.Context, d coldstore.Description, cluster repair.Description) {
 	_, dir, _ := d.Parse()
-	_, err := os.Stat(dir) // the store would look empty
+	s := repair.Source{Name: d.String()}
+	var err error
+	if data := filepath.Join(dir, ".."); filepath.Base(dir) == stores.LocalDir && isDataDirectory(data) {
+		s.SameCluster = belongsTo(cluster, data)
+		if s.Replicas, err = l.readReplicas(data); err != nil {
+			l.add(repair.Source{Name: "the journal of " + data}, nil, err)
+		}
+	}
+	if len(s.Replicas) == 0 {
+		_, err = os.Stat(dir) // the store would look empty
+	}
 	var store coldstore.Store
 	if err == nil {
 		store, err = coldstore.OpenForReading(ctx, d)
 	}
-	if l.add(repair.Source{Name: d.String(), SameCluster: isLocalStoreOf(cluster, dir)}, store, err); err == nil {
-		l.opened = append(l.opened, store)
+	if l.add(s, store, err); err == nil {
+		l.closers = append(l.closers, store.Close)
 	}
 }
 
-// isLocalStoreOf reports whether a store is in the data directory of one of a cluster's present or
-// former nodes, or in a copy of that.
-func isLocalStoreOf(cluster repair.Description, dir string) bool {
-	if filepath.Base(dir) != stores.LocalDir {
-		return false
-	}
-	id, err := datadir.Inspect(vfs.OS{}, filepath.Join(dir, ".."))
+// belongsTo reports whether a data directory is that of a present or former node, or a copy of it.
+func belongsTo(cluster repair.Description, dir string) bool {
+	id, err := datadir.Inspect(vfs.OS{}, dir)
 	return err == nil && (id.Cluster != "" && id.Cluster == cluster.Cluster || slices.Contains(cluster.Disks, id.Disk))
+}
+
+// readReplicas returns the states in a data directory, which stays locked until close.
+func (l *sourceList) readReplicas(dir string) ([]*search.Replica, error) {
+	locked, err := datadir.OpenSurvivor(vfs.OS{}, dir)
+	if err != nil {
+		return nil, err
+	}
+	replicas, release, err := restore.ReadReplicas(locked, restore.Scratch{FS: vfs.OS{}, Dir: os.TempDir()})
+	if err != nil {
+		return nil, errors.Join(err, locked.Close())
+	}
+	l.closers = append(l.closers, release, func() { _ = locked.Close() })
+	return replicas, nil
 }
 
 // addS3 adds a store and its old versions, unless they are there.
@@ -95,7 +118,7 @@ func (l *sourceList) addS3(ctx context.Context, d coldstore.Description, own boo
 	l.add(repair.Source{Name: d.String(), Own: own}, current, err)
 	old := repair.Source{Name: "the old versions of " + d.String(), Own: own, Versions: true, Err: err}
 	if err == nil {
-		l.opened = append(l.opened, store)
+		l.closers = append(l.closers, store.Close)
 		var views []*s3.View
 		views, old.Err = store.OldVersions(ctx, current.Do, []string{manifest.BackupsPrefix, "g", manifest.IdentityKey, coldobject.PrivatePrefix}, isCopyOrProof)
 		for _, view := range views {
@@ -113,7 +136,7 @@ func isCopyOrProof(key string) bool {
 }
 
 func (l *sourceList) close() {
-	for _, store := range l.opened {
-		store.Close()
+	for _, closer := range l.closers {
+		closer()
 	}
 }

@@ -22,9 +22,10 @@ type Source struct {
 	Stores []objstore.Store // are only read
 	// Versions says that the objects are from different times. There is a store for each version of a key.
 	Versions    bool
-	Own         bool  // see search.Place
-	SameCluster bool  // see search.Place
-	Err         error // why it could not be opened
+	Own         bool              // see search.Place
+	SameCluster bool              // see search.Place
+	Replicas    []*search.Replica // see search.Place
+	Err         error             // why it could not be opened
 }
 
 // maxFailures is the number of failed reads in a row after which a source is given up.
@@ -94,7 +95,7 @@ func (s *sources) open(ctx context.Context) {
 	s.opened = true
 	for _, given := range s.options.Open(ctx, s.cluster) {
 		each := &source{Source: given, progress: s.options.Progress, failure: given.Err, givenUp: given.Err != nil}
-		each.empty = !given.Own && given.Err == nil && !slices.ContainsFunc(given.Stores, func(store objstore.Store) bool {
+		each.empty = !given.Own && given.Err == nil && len(given.Replicas) == 0 && !slices.ContainsFunc(given.Stores, func(store objstore.Store) bool {
 			for range store.List(ctx, "") {
 				return true // the search reports an error
 			}
@@ -149,6 +150,7 @@ func (s *sources) finder() *finder {
 				Store:       w,
 				Own:         each.Own,
 				SameCluster: each.SameCluster,
+				Replicas:    each.Replicas,
 				Mixed:       each.Versions,
 				Namesake:    w.isNamesake,
 				Unproven:    func() { each.unproven.Store(true) },

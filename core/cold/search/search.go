@@ -99,6 +99,7 @@ type target struct {
 	wanted    intervals
 	extents   []extent // where the state has the wanted bytes
 	witnesses []*witness
+	unflushed []unflushed
 	located   []*stored // its ranges in the objects that the state or a witness names
 	scanned   []*stored // its ranges in all other objects, after query.scan
 	claims    []claim   // about located
@@ -158,6 +159,9 @@ func (q *query) target(name stream.Name, id uint64) *target {
 func (q *query) find(ctx context.Context, w *Want) ([]Found, error) {
 	t := q.target(w.Name, w.ID)
 	r := &result{chunks: &q.chunks, missing: intervals{{w.From, w.To}}}
+	for i := range t.unflushed {
+		r.takeUnflushed(&t.unflushed[i])
+	}
 	if err := r.take(ctx, t.claims, ByLineage); err != nil || len(r.missing) == 0 {
 		return r.sorted(), err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -133,7 +134,8 @@ func TestNothingIsTakenFromAnotherHistory(t *testing.T) {
 				t.Run(fmt.Sprintf("%s, then %s, from %x", kind, then, first), func(t *testing.T) {
 					h, other := pair(t)
 					h.add(name, b).flush()
-					other.add(name, x).backUp()
+					unflushed := other.add(name, x).disk()
+					other.backUp()
 					switch then {
 					case "a trim":
 						h.trim(100)
@@ -142,7 +144,7 @@ func TestNothingIsTakenFromAnotherHistory(t *testing.T) {
 					case "a restore":
 						h.restore(3000, true).trim(100)
 					}
-					for _, place := range []search.Place{other.copy(nil), other.copy(onlyObjects)} {
+					for _, place := range []search.Place{other.copy(nil), other.copy(onlyObjects), other.disk(), unflushed} {
 						must(t, search.New(place).Find(t.Context(), h.wants(name), h.read, func(_ int, found []search.Found) error {
 							for _, f := range found {
 								if string(f.Data) != h.data[name][f.From:f.To] {
@@ -309,4 +311,23 @@ func TestAKeyWithSeveralContentsProvesNothing(t *testing.T) {
 		}
 	}
 	h.expect(name, "100-200 digest", version(other, false), version(good, false), h.copy(func(k string) bool { return k == first }))
+}
+
+// disk returns a copy of the history's data directory.
+func (h *history) disk() search.Place {
+	p := h.copy(onlyObjects)
+	p.Replicas = []*search.Replica{{Lineage: slices.Clone(h.lineage), State: h.m.Freeze()}}
+	return p
+}
+
+func TestADataDirectoryProvesItsObjectsAndUnflushedBytes(t *testing.T) {
+	h := ours(t).add(name, a).flush().add(name, b, c)
+	older := h.disk()
+	h.lead(3, "next").add(name, x).trim(50).compact().expect(name, "50-100 lineage, 100-300 lineage", older)
+	h.trim(150).compact().expect(name, "150-300 lineage", older)
+
+	rolledBack := ours(t).add(name, a).flush().lead(3, "next")
+	rolledBack.add(name, x, x).trim(50).compact().expect(name, "", older)
+	restored := ours(t).add(name, a).flush().add(name, b).restore(1000, true)
+	restored.add(name, x).trim(150).compact().expect(name, "150-200 lineage", older)
 }

@@ -49,6 +49,9 @@ func takeSurvey(ctx context.Context, number int, places []Place) (*survey, error
 			s.rivals = append(s.rivals, other.Store)
 		}
 	}
+	for _, r := range place.Replicas {
+		s.noteLeaders(r.Group, r.Lineage)
+	}
 	documents, err := s.list(ctx)
 	if err == nil {
 		err = inOrder(ctx, len(documents), func(i int) int64 { return documents[i].Size },
@@ -158,13 +161,17 @@ func (s *survey) addRoot(_ int, root *manifest.Root) error {
 	}
 	root.State = nil
 	c := root.AsCheckpointed()
-	for _, span := range slices.Concat(root.Lineage, c.Lineage) {
-		if of := (leadership{root.Group, span.Term}); span.ID != "" && !slices.Contains(s.leaders[of], span.ID) {
+	s.noteLeaders(root.Group, slices.Concat(root.Lineage, c.Lineage))
+	s.checkpoints = append(s.checkpoints, c)
+	return nil
+}
+
+func (s *survey) noteLeaders(group uint32, spans []manifest.Span) {
+	for _, span := range spans {
+		if of := (leadership{group, span.Term}); span.ID != "" && !slices.Contains(s.leaders[of], span.ID) {
 			s.leaders[of] = append(s.leaders[of], span.ID)
 		}
 	}
-	s.checkpoints = append(s.checkpoints, c)
-	return nil
 }
 
 // size returns the stored size of an object, or 0 if the place lacks it.

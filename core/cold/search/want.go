@@ -68,6 +68,8 @@ type Place struct {
 	// SameCluster says that the place is in a data directory of the cluster, or in a copy of one.
 	// Such a store has no identity, and this takes its place.
 	SameCluster bool
+	// Replicas are the states in the data directory that has the store.
+	Replicas []*Replica
 	// Mixed says that the objects are from different times, as old versions are, so that its checkpoints may mean others.
 	// The places with the other versions of its keys have the same Name.
 	Mixed bool

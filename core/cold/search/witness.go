@@ -14,7 +14,7 @@ import (
 // maxWitnesses bounds the witnesses of a stream in one place, separately for those with and without a proof.
 const maxWitnesses = 64
 
-// witness is a checkpoint's entry of a wanted stream. It may be from another history.
+// witness is a checkpoint's or a replica's entry of a wanted stream. It may be from another history.
 type witness struct {
 	place   *survey
 	tail    uint64
@@ -38,15 +38,20 @@ type tableBlock struct {
 	of    []*checkpoint
 }
 
-// findWitnesses reads the entries of the wanted streams from the checkpoints of a place. An entry that a later table replaces
+// findWitnesses reads the entries of the wanted streams from the replicas and checkpoints of a place. An entry that a later table replaces
 // is a state of the same log, so each block counts by itself, and damage costs only its own entries.
 func (q *query) findWitnesses(ctx context.Context, s *survey) error {
+	for _, r := range s.Replicas {
+		if err := q.askReplica(s, r); err != nil {
+			return err
+		}
+	}
 	blocks := q.tableBlocks(s)
 	return s.wrap(inOrder(ctx, len(blocks), func(i int) int64 { return int64(blocks[i].block.Length) },
 		func(ctx context.Context, i int) ([]stream.Entry, error) { return q.readEntries(ctx, s, blocks[i]) },
 		func(i int, entries []stream.Entry) error {
 			for _, e := range entries {
-				q.addWitness(s, blocks[i], e)
+				q.addEntry(s, blocks[i], e)
 			}
 			return nil
 		}))
@@ -109,23 +114,31 @@ func (q *query) readEntries(ctx context.Context, s *survey, b *tableBlock) (entr
 	return entries, nil
 }
 
-func (q *query) addWitness(s *survey, b *tableBlock, e stream.Entry) {
+func (q *query) addEntry(s *survey, b *tableBlock, e stream.Entry) {
 	info := e.Info()
-	t := q.target(info.Name, info.ID)
-	if t == nil || info.Created != t.Created || info.JSON != t.JSON {
-		return
+	if t := q.target(info.Name, info.ID); t != nil && t.is(&info) {
+		sharesLog := slices.ContainsFunc(b.of, t.Origin.sharesLog) &&
+			!s.otherLeader(t.Origin, coldobject.ID{Group: b.group, Object: b.block.Object})
+		t.addWitness(s, b.group, &info, e.Flushed(), sharesLog)
 	}
+}
+
+// is reports whether an entry with the stream's name may be of the same incarnation.
+func (t *target) is(info *stream.Info) bool {
+	return info.ID == t.ID && info.Created == t.Created && info.JSON == t.JSON
+}
+
+// addWitness returns the witness for a group's entry, and keeps it unless it has enough like it.
+func (t *target) addWitness(s *survey, group uint32, info *stream.Info, flushed *stream.Flushed, sharesLog bool) *witness {
 	w := &witness{
 		place: s, tail: info.Tail, digest: info.Digest,
-		offsets: SameOffsets(&info, &stream.Info{ID: t.ID, Tail: t.Tail, History: t.History}),
+		offsets: SameOffsets(info, &stream.Info{ID: t.ID, Tail: t.Tail, History: t.History}),
 	}
-	w.ours = slices.ContainsFunc(b.of, t.Origin.sharesLog) && !t.contradicts(w) &&
-		!s.otherLeader(t.Origin, coldobject.ID{Group: b.group, Object: b.block.Object})
-	flushed := e.Flushed()
+	w.ours = sharesLog && !t.contradicts(w)
 	from := flushed.From
 	for _, x := range flushed.Extents {
 		if at := (interval{from, x.To}); t.wanted.overlaps(at) || x.To > t.Tail {
-			w.extents = append(w.extents, extent{at, coldobject.Of(b.group, x.Object), x.Offset})
+			w.extents = append(w.extents, extent{at, coldobject.Of(group, x.Object), x.Offset})
 		}
 		from = x.To
 	}
@@ -135,10 +148,11 @@ func (q *query) addWitness(s *survey, b *tableBlock, e stream.Entry) {
 			continue
 		}
 		if alike++; alike == maxWitnesses || other.tail == w.tail && other.offsets == w.offsets && slices.Equal(other.extents, w.extents) {
-			return
+			return w
 		}
 	}
 	t.witnesses = append(t.witnesses, w)
+	return w
 }
 
 // contradicts reports whether a witness has other bytes than the stream up to the same tail, under the same offsets.
