@@ -197,6 +197,18 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }
   });
 
+  test(`AI SDK ${version}: a slow check for a newer answer lets no retry run a tool again`, async () => {
+    await Promise.all([[1, undefined, /gone on without/], [Infinity, 1, /connection is lost/]].map(async ([slow, giveUpMs, error]) => {
+      const [backend, first] = await asked(oneStep("server"), 1);
+      const send = (url, init) => (!init.headers["answer-id"] && slow-- > 0 ? new Promise(() => {}) : backend.handle(new Request(new URL(url, "http://backend.invalid"), init)));
+      const { chat } = open(backend, { options: { transport: chatTransport({ fetch: send, giveUpMs, backoff: { onFailedAttempt() {} } }) } });
+      chat.setMessages(first.chat.messages.with(-1, { ...first.chat.lastMessage, parts: [] }));
+      await chat.sendMessage();
+      assert.deepEqual(backend.runs, ["0"]);
+      assert.match(chat.error.message, error);
+    }));
+  });
+
   test(`AI SDK ${version}: a retry gives an interrupted server-side call an error`, async () => {
     for (const tools of [["server"], ["client", "server"]]) {
       const backend = new Backend(stack, steps(...tools));

@@ -11,7 +11,7 @@ import { hasFailed } from "./progress.js";
  */
 export type Entry = "resume" | "history" | "send" | "join";
 
-/** Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure counts as a no. */
+/** Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure but a timeout counts as a no. */
 export type Find = (id: string, needed: boolean) => Promise<Answer | undefined>;
 
 /** Returns each call among the chunks, with its result if they have that. Models may use an ID again in a later step. */

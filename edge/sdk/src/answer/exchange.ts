@@ -10,7 +10,7 @@ import { asContinued } from "./message.js";
 import { Pacer } from "./pacer.js";
 import { canJoin, checkIsCurrent, hasFailed, isOutdated } from "./progress.js";
 import { type Lookup, Reader, type Reconnect, type ResumeOptions } from "./reader.js";
-import { isLasting, refusalIn } from "./refusal.js";
+import { isLasting, isTimeout, refusalIn } from "./refusal.js";
 import { answerOf, type ChatRequest, isEarlier, withAnswer } from "./request.js";
 import { timedOut, within } from "./within.js";
 
@@ -162,7 +162,7 @@ export class Exchange<R extends ChatRequest> {
       return answer;
     } catch (error) {
       this.#scope.signal.throwIfAborted();
-      if (lookup === "once" || absent(error)) return undefined;
+      if (lookup === "once" ? !isTimeout(error) : absent(error)) return undefined;
       throw error;
     }
   }

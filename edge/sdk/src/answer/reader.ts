@@ -4,7 +4,7 @@ import { type FailureHook, Outage } from "../outage.js";
 import { slowestUpload } from "../uploads.js";
 import { Scope, timeoutError } from "../wait.js";
 import { type Chunk, heartbeatMs, type Mark, markType, type Position, type Stored } from "./format.js";
-import { BackendError, isLasting, refusalIn } from "./refusal.js";
+import { BackendError, isLasting, isTimeout, refusalIn } from "./refusal.js";
 import { answerHeader, answerOf, type ChatRequest, withAnswer } from "./request.js";
 import { timedOut, within } from "./within.js";
 
@@ -45,7 +45,7 @@ export interface ResumeOptions {
 /** Asks the backend for an answer. The result may begin at `from`, instead of the first chunk. */
 export type Reconnect = (request: ChatRequest, from?: Position) => Promise<ReadableStream<Chunk> | null>;
 
-/** How a reader asks for an answer that may not exist. It does not wait for the stream to be created. */
+/** How a reader asks for an answer that may not exist. It does not wait for the stream to be created. With `once`, it asks again only after a timeout. */
 export type Lookup = "once" | "retried";
 
 /** Closes a connection that nobody waits for any more. If the transport ignores the signal, that happens once it is open. */
@@ -260,7 +260,7 @@ export class Reader {
   #failed(error: unknown, fresh: boolean): void {
     this.#signal.throwIfAborted();
     const refusal = error instanceof BackendError ? undefined : refusalIn(error);
-    if (this.lookup && !this.#found && (this.lookup === "once" || isLasting(error))) throw error;
+    if (this.lookup && !this.#found && (this.lookup === "once" ? !isTimeout(error) : isLasting(error))) throw error;
     if (hasCode(refusal, "stream-gone") || (this.#found && hasCode(refusal, "stream-not-found", "bucket-not-found"))) throw gone(refusal);
     const expired = hasStatus(refusal, 401) && !this.#unauthorized;
     if (fresh && isLasting(error) && !expired && !hasCode(refusal, "stream-not-found")) throw refusal ?? error;

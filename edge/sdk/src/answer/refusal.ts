@@ -21,4 +21,7 @@ export function refusalIn(error: unknown): UrsulaError | undefined {
   return asError(error).name === "FetchError" ? UrsulaError.from(error as FetchError) : undefined;
 }
 
+/** Reports whether a request was only slow, or a reader has given up for that reason. That does not tell whether the answer exists. */
+export const isTimeout = (error: unknown): boolean => [error, asError(error).cause].some((each) => asError(each).name === "TimeoutError");
+
 export const isLasting = (error: unknown): boolean => !isTemporary(refusalIn(error));
