@@ -209,6 +209,32 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }));
   });
 
+  test(`AI SDK ${version}: a page that lacks the rest of a text that began before a call is outdated`, async () => {
+    for (const kind of ["text", "reasoning"]) for (const answered of [false, true]) {
+      const backend = new Backend(stack, oneStep("client"));
+      const { doStream } = backend.model;
+      const text = (phase, delta) => ({ type: `${kind}-${phase}`, id: "late", delta });
+      const around = (chunk) => (chunk.type === "tool-call" ? [chunk, text("delta", " and after"), text("end")] : [chunk]);
+      backend.model.doStream = async (call) => {
+        backend.model.doStream = doStream;
+        const chunks = [text("start"), text("delta", "Before")];
+        for await (const chunk of (await doStream(call)).stream) chunks.push(...around(chunk));
+        return { stream: ReadableStream.from(chunks) };
+      };
+      const [other, page] = [0, 1].map(() => open(backend, { options: { onToolCall() {} } }));
+      const answer = async (tab) => (await tab.chat.addToolOutput({ tool: "client", toolCallId: "call-0", output: 1 }), ended(tab));
+      await other.chat.sendMessage(backend.questions[0], named);
+      const parts = other.chat.lastMessage.parts.map((part) => (part.text === "Before and after" ? { ...part, text: "Before", state: "streaming" } : part));
+      page.chat.setMessages(other.chat.messages.with(-1, { ...other.chat.lastMessage, parts }));
+      if (answered) await answer(other);
+      await answer(page);
+      assert.deepEqual([kind, answered, page.chat.error?.code, backend.prompts.length], [kind, answered, "message-outdated", answered ? 2 : 1]);
+      await page.chat.resumeStream();
+      if (!answered) await answer(page);
+      assert.match(textOf(page.chat), /Before and after.*END$/s);
+    }
+  });
+
   test(`AI SDK ${version}: a retry gives an interrupted server-side call an error`, async () => {
     for (const tools of [["server"], ["client", "server"]]) {
       const backend = new Backend(stack, steps(...tools));

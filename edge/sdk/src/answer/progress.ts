@@ -53,12 +53,21 @@ function someOpenCall(own: readonly Fields[], stored: readonly Fields[], lacks: 
 /** Reports whether a call lacks the end of its input, or its request for approval. Only a resume gives the page those. */
 const isPartial = (call: Fields, other: Fields): boolean => (call.state === "input-streaming" && other.state !== call.state) || (!call.approval && Boolean(other.approval));
 
+/** Reports whether a text that is open in the page is longer in its stored version. A text may go on after later parts have begun. */
+function lacksText(own: readonly Fields[], stored: readonly Fields[]): boolean {
+  return ["text", "reasoning"].some((kind) => {
+    const ofKind = ({ type }: Fields): boolean => type === kind;
+    const lengths = stored.filter(ofKind).map(({ text }) => String(text).length);
+    return own.filter(ofKind).some(({ state, text }, index) => state === "streaming" && String(text).length < (lengths[index] ?? 0));
+  });
+}
+
 /** Reports whether the page lacks a call, a part of one, a result or text that the answer has. */
 export function isBehind(message: Message, answer: Answer): boolean {
   const parts = partsAfter(answer);
   const [own, stored] = [extent(message.parts), extent(parts)];
   if (own.calls !== stored.calls) return own.calls < stored.calls;
-  return !own.tail.startsWith(stored.tail) || someOpenCall(message.parts, parts, (call, other) => hasResult(other) || isPartial(call, other));
+  return !own.tail.startsWith(stored.tail) || lacksText(message.parts, parts) || someOpenCall(message.parts, parts, (call, other) => hasResult(other) || isPartial(call, other));
 }
 
 /** Reports whether the answer begins where the page is, and has or may get something new for it. */
@@ -66,7 +75,7 @@ export function canJoin(message: Message, answer: Answer): boolean {
   const before = answer.continues?.parts ?? [];
   const [own, stored] = [extent(message.parts), extent(before)];
   const begun = (parts: readonly Fields[]): number => parts.filter(({ state }) => state === "streaming").length; // a text may still be empty
-  if (own.calls !== stored.calls || someOpenCall(message.parts, before, isPartial)) return false;
+  if (own.calls !== stored.calls || lacksText(message.parts, before) || someOpenCall(message.parts, before, isPartial)) return false;
   return own.tail === stored.tail && begun(message.parts) <= begun(before) && (!answer.end || isBehind(message, answer));
 }
 
