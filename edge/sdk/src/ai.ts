@@ -149,10 +149,10 @@ function transportOf<Send extends ChatRequest, C extends Chunk>(post: (request: 
     resumeStreamIsReplay: true,
     async reconnectToStream(request) {
       recent.named = answerOf(request) ?? recent.named;
-      return (await new Exchange(reconnect, request, options).resume()) as ReadableStream<C> | null;
+      return (await new Exchange(reconnect, request, options, recent).resume()) as ReadableStream<C> | null;
     },
     async sendMessages(request) {
-      return (await new Exchange(reconnect, request, options).send(post, recent)) as ReadableStream<C>;
+      return (await new Exchange(reconnect, request, options, recent).send(post)) as ReadableStream<C>;
     },
   };
 }

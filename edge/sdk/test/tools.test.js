@@ -209,6 +209,20 @@ for (const [version, name] of [[6, "ai"], [7, "ai7"]]) {
     }));
   });
 
+  test(`AI SDK ${version}: a failed check for a newer answer lets no retry run a tool again`, async () => {
+    for (const fail of [() => new Response("deploying", { status: 500 }), () => Promise.reject(new TypeError("fetch failed"))]) {
+      const [backend, first] = await asked(oneStep("server"), 1);
+      let failures = 0;
+      const send = async (url, init) => (!init.headers["answer-id"] && failures-- > 0 ? fail() : backend.handle(new Request(new URL(url, "http://backend.invalid"), init)));
+      const { chat } = open(backend, { options: { transport: chatTransport({ fetch: send, backoff: { onFailedAttempt() {} } }) } });
+      await chat.resumeStream();
+      chat.setMessages(first.chat.messages.with(-1, { ...first.chat.lastMessage, parts: [] }));
+      failures = 1;
+      await chat.sendMessage();
+      assert.deepEqual([backend.runs, chat.error?.code], [["0"], "message-outdated"]);
+    }
+  });
+
   test(`AI SDK ${version}: a page that lacks the rest of a text that began before a call is outdated`, async () => {
     for (const kind of ["text", "reasoning"]) for (const answered of [false, true]) {
       const backend = new Backend(stack, oneStep("client"));

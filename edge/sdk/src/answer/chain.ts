@@ -11,7 +11,7 @@ import { hasFailed } from "./progress.js";
  */
 export type Entry = "resume" | "history" | "send" | "join";
 
-/** Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure but a timeout counts as a no. */
+/** Returns a follow-up that has its first chunk or has ended. Unless the answer is `needed`, any failure but a timeout may count as a no. */
 export type Find = (id: string, needed: boolean) => Promise<Answer | undefined>;
 
 /** Returns each call among the chunks, with its result if they have that. Models may use an ID again in a later step. */
@@ -62,6 +62,11 @@ export class Chain {
   constructor(private answer: Answer, private readonly entry: Entry, private readonly find: Find, private readonly chatId: string, private readonly message?: Message, private readonly sent = message) {
     this.#calls = new Calls(chatId, message);
     this.#keyBefore = this.#calls.key;
+  }
+
+  /** Whether the current answer was written with the option `messages`. */
+  get hasMessage(): boolean {
+    return this.answer.continues !== undefined;
   }
 
   /** Returns nothing at the end. */

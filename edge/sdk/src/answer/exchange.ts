@@ -40,19 +40,21 @@ async function checkIsNew(answer: Answer, old: Answer): Promise<void> {
   }
 }
 
-/** The IDs that a transport knows to be in use. Only a backend that does not resume ended answers depends on them. */
+/** What a transport has learnt. Only a backend that does not resume ended answers depends on the IDs. */
 export interface Recent {
   /** The application's ID in the last request. */
   named: string | null;
   /** The last answer that the transport has started. */
   started?: string;
+  /** An answer had its message, so the backend is no earlier one, whose lookups may always fail. */
+  storesMessages?: boolean;
 }
 
 /** One call of the AI SDK to its transport, with all the requests that it takes. */
 export class Exchange<R extends ChatRequest> {
   readonly #scope: Scope;
 
-  constructor(private readonly reconnect: Reconnect, private readonly request: R, private readonly options: ResumeOptions) {
+  constructor(private readonly reconnect: Reconnect, private readonly request: R, private readonly options: ResumeOptions, private readonly recent: Recent) {
     this.#scope = new Scope(request.abortSignal);
   }
 
@@ -64,7 +66,8 @@ export class Exchange<R extends ChatRequest> {
   }
 
   /** Starts an answer, unless that would repeat a follow-up. */
-  send(post: (request: R) => Promise<ReadableStream<Chunk>>, recent: Recent): Promise<ReadableStream<Chunk> | null> {
+  send(post: (request: R) => Promise<ReadableStream<Chunk>>): Promise<ReadableStream<Chunk> | null> {
+    const { recent } = this;
     // `sendAutomaticallyWhen` repeats the metadata of the resume. After an abort, the AI SDK is ready and does not ask again.
     if (isEarlier(this.request) && continuedBy(this.request)) return this.#deliver(() => Promise.reject(new DOMException("An earlier message gets no follow-up.", "AbortError")));
     const used = answerOf(this.request) === recent.named;
@@ -152,7 +155,8 @@ export class Exchange<R extends ChatRequest> {
   }
 
   /** Returns an answer with what is stored of it, if it exists. `absent` tells which errors mean that it does not. */
-  async #find(id: string | null, lookup: Lookup, absent: (error: unknown) => boolean): Promise<Answer | undefined> {
+  async #find(id: string | null, atLeast: Lookup, absent: (error: unknown) => boolean): Promise<Answer | undefined> {
+    const lookup = this.recent.storesMessages ? "retried" : atLeast;
     const reader = this.#reader(id, lookup);
     try {
       if (!(await reader.open())) return undefined;
@@ -193,6 +197,7 @@ export class Exchange<R extends ChatRequest> {
     return new ReadableStream<Chunk>({
       pull: async (controller) => {
         const chunk = await pacer.next().catch(fail);
+        this.recent.storesMessages ||= chain.hasMessage;
         this.request.abortSignal?.throwIfAborted();
         if (chunk) {
           controller.enqueue(chunk);
