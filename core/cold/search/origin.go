@@ -22,6 +22,9 @@ type Origin struct {
 type Log struct {
 	Group   uint32           `json:"group"`
 	Lineage manifest.Lineage `json:"lineage"`
+	// Partial says that the state may have commands of this log beyond the lineage. A witness that
+	// continues the lineage may have others in their place.
+	Partial bool `json:"partial,omitempty"`
 }
 
 // AncestorsKey is the metadata entry in which a restore records the logs that a group continues: see Origin.Ancestors.
@@ -37,13 +40,17 @@ func NewOrigin(id manifest.StoreIdentity, group uint32, lineage manifest.Lineage
 	if json.Unmarshal(ancestors, &earlier) != nil {
 		earlier = nil
 	}
-	return &Origin{Store: id.Store, Parent: id.Parent, Logs: append([]Log{{group, lineage}}, earlier...)}
+	return &Origin{Store: id.Store, Parent: id.Parent, Logs: append([]Log{{Group: group, Lineage: lineage}}, earlier...)}
 }
 
 // Inherit adds the origin of the group that this one was split from, because a child begins a lineage of its own. Without it,
 // checkpoints from before the split prove only what their digests do.
 func (o *Origin) Inherit(parent *Origin) {
-	for _, l := range parent.Logs {
+	restored := len(o.Logs) > 1
+	for i, l := range parent.Logs {
+		// A restore may take the parent from before the split. Only the logs that had ended by the
+		// time of the split are known to be whole.
+		l.Partial = l.Partial || i == 0 || restored
 		if !slices.ContainsFunc(o.Logs, func(have Log) bool { return have.Lineage.Head() == l.Lineage.Head() }) {
 			o.Logs = append(o.Logs, l)
 		}
@@ -71,7 +78,8 @@ func (o *Origin) Ancestors() (value []byte) {
 // sharesLog reports whether a checkpoint is an earlier or a later state of one of the origin's logs.
 func (o *Origin) sharesLog(c *checkpoint) bool {
 	return o != nil && c.Applied != 0 && slices.ContainsFunc(o.Logs, func(l Log) bool {
-		return reaches(l.Lineage, c.Lineage.Head()) || reaches(c.Lineage, l.Lineage.Head())
+		return reaches(l.Lineage, c.Lineage.Head()) ||
+			!l.Partial && reaches(c.Lineage, l.Lineage.Head())
 	})
 }
 

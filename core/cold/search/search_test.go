@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/cold/coldobject"
+	"ursula/core/cold/manifest"
 	"ursula/core/cold/search"
 	"ursula/core/objstore"
 	"ursula/core/objstore/objstoretest"
@@ -330,4 +331,36 @@ func TestADataDirectoryProvesItsObjectsAndUnflushedBytes(t *testing.T) {
 	rolledBack.add(name, x, x).trim(50).compact().expect(name, "", older)
 	restored := ours(t).add(name, a).flush().add(name, b).restore(1000, true)
 	restored.add(name, x).trim(150).compact().expect(name, "150-200 lineage", older)
+}
+
+// split continues the state in a child, whose parent has the given origin.
+func (h *history) split(parent *search.Origin) *history {
+	h.origin, h.lineage = *search.NewOrigin(h.id, 1, nil, nil), manifest.Lineage{{}}
+	h.origin.Inherit(parent)
+	return h.lead(6000, "child")
+}
+
+// A restore may combine a child's root with its parent's from before the split. The child then has
+// commands of the parent that the recorded lineage lacks, and another history may have others.
+func TestAParentsOlderLineageProvesNoLaterState(t *testing.T) {
+	h := ours(t).add(name, a).flush()
+	earlier, root := h.disk(), search.NewOrigin(h.id, 0, h.lineage, nil)
+	deposed := ours(t).add(name, a).flush().add(name, x).disk()
+	started := ours(t).add(name, a).flush().lead(3, "copy").add(name, x).backUp().copy(nil)
+	h.lead(3, "next").add(name, b).split(root).restore(1000, true).add(name, c).trim(50).compact()
+	restoredParent := search.NewOrigin(h.id, 0, nil, root.Ancestors())
+	for _, logs := range [][]search.Log{h.origin.Logs, h.origin.Logs[:1]} { // not all may fit
+		h.origin = *search.NewOrigin(h.id, 1, nil, (&search.Origin{Logs: logs}).Ancestors())
+		h.origin.Inherit(restoredParent)
+		h.expect(name, "", deposed)
+		h.expect(name, "", started)
+		h.expect(name, "50-100 lineage", earlier)
+	}
+}
+
+func TestASplitAfterARestoreKeepsTheProofOfLaterStates(t *testing.T) {
+	later := ours(t).add(name, a, x).disk()
+	h := ours(t).add(name, a).restore(1000, true)
+	h.split(search.NewOrigin(h.id, 0, h.lineage, h.origin.Ancestors()))
+	h.add(name, b).trim(50).compact().expect(name, "50-100 lineage", later)
 }
