@@ -48,7 +48,9 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 			if err != nil {
 				return err
 			}
-			list.from = append(list.from, d)
+			if !slices.Contains(list.from, d) { // a data directory can be locked only once
+				list.from = append(list.from, d)
+			}
 		}
 		list.region = cmd.Flags().Lookup("s3-region").Value.String()
 		if list.cluster, err = connect(cmd.Context()); err != nil {
