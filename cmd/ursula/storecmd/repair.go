@@ -161,7 +161,7 @@ func (p repairPrinter) event(e repair.Event) {
 	case repair.Empty:
 		fmt.Fprintf(p.out, "empty: %s\n", e.Source)
 	case repair.Unproven:
-		fmt.Fprintf(p.out, "unproven: %s has bytes at lost positions, but they may be from another history\n", e.Source)
+		fmt.Fprintf(p.out, "unproven: %s has bytes at lost positions, but no proof that they are the same\n", e.Source)
 	case repair.Rejected:
 		fmt.Fprintf(p.notes, "not used: %s in %s: %v\n", e.Key, e.Source, e.Err)
 	case repair.Waiting:
@@ -192,7 +192,7 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	switch {
 	case err == nil:
 		_, err = fmt.Fprintf(p.out, done+verdict+"\n", s.Objects, s.Bytes)
-		fmt.Fprintln(p.notes, "note: in S3, damage inside objects that nobody has read is unknown: ursula ctl cold verify finds it")
+		fmt.Fprintln(p.notes, "note: in S3 and in a dry run, damage inside objects that nobody has read is unknown: ursula ctl cold verify finds it")
 		return err
 	case s != repair.Summary{}:
 		fmt.Fprintf(p.out, done+"\n", s.Objects, s.Bytes)
@@ -200,7 +200,7 @@ func (p repairPrinter) end(s repair.Summary, err error) error {
 	if !errors.Is(err, repair.ErrLacking) {
 		return fmt.Errorf("repair: %w", err)
 	}
-	advice := "Name further copies with --from"
+	advice := "Name further copies with --from, and try to read the streams before a restart: a node may still have them in memory"
 	if s.Unread > 0 {
 		advice = fmt.Sprintf("%d places could not be searched completely, and may have copies", s.Unread)
 	}
