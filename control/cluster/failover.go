@@ -12,10 +12,10 @@ import (
 	"ursula/control/membership/rollback"
 	"ursula/core/base/rpc"
 	"ursula/core/node"
+	"ursula/core/node/datadir"
 	"ursula/core/replication/election"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/datadir"
 	"ursula/infra/rpc/rafttransport"
 	"ursula/infra/rpc/transport"
 )

@@ -10,7 +10,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 )
 
 // Roster answers who the members are and which of them have a group, also while a new cluster has no

@@ -8,7 +8,7 @@ import (
 	"ursula/control/membership"
 	"ursula/control/placement"
 	"ursula/core/node"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs"
 )
 

@@ -9,8 +9,8 @@ import (
 	"ursula/control/stores"
 	"ursula/core/cold/repair"
 	"ursula/core/cold/repair/leader"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
-	"ursula/core/storage/datadir"
 )
 
 // Member implements admin.RepairMember for this node. It adds the node's stores to what its groups' leaders do.

@@ -4,8 +4,8 @@ import (
 	"path/filepath"
 
 	"ursula/core/cold"
+	"ursula/core/node/datadir"
 	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 )
 

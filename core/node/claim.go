@@ -6,8 +6,8 @@ import (
 	"runtime"
 	"slices"
 
+	"ursula/core/node/datadir"
 	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/index"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/raftlog"

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
 	"ursula/core/objstore/dirstore"
 	"ursula/core/replication/election"
@@ -20,7 +21,6 @@ import (
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
 	"ursula/core/replication/raftgroup/rafttest"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"ursula/core/cold"
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"
 	"ursula/core/stream"

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"ursula/core/cold"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )

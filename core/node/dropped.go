@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"slices"
 
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
 	"ursula/core/replication/raftnode"
-	"ursula/core/storage/datadir"
 )
 
 // deleteFiles deletes the log and the snapshots of a released replica that is not open. After an error deleteDropped tries

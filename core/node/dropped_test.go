@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/datadir"
 	"ursula/core/replication/group"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 )
 

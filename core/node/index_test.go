@@ -16,8 +16,8 @@ import (
 
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 )

@@ -16,9 +16,9 @@ import (
 	"ursula/core/base/dirty"
 	"ursula/core/base/feature"
 	"ursula/core/base/iolock"
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
 	"ursula/core/replication/group"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/index"
 	"ursula/core/stream"
 )

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"ursula/core/base/pacer"
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftnode"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/journal/shard"
 	"ursula/core/storage/raftlog"

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/node/datadir"
 	"ursula/core/replication/raftnode"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/store"

@@ -14,8 +14,8 @@ import (
 	"ursula/core/base/iolock"
 	"ursula/core/base/pacer"
 	"ursula/core/cold"
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/raftlog"
 	"ursula/core/stream"
 )

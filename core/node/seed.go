@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
 	"ursula/core/replication/raftnode"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/raftlog"
 	"ursula/core/stream"

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/node/datadir"
 	"ursula/core/routing"
-	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 )
 

@@ -9,11 +9,11 @@ import (
 
 	"ursula/core/base/buggify"
 	"ursula/core/base/pacer"
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
 	"ursula/core/replication/forward"
 	"ursula/core/replication/raftgroup"
 	"ursula/core/routing"
-	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 )
 

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ursula/core/node/datadir"
 	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/raftsnap"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"

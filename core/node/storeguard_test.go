@@ -15,8 +15,8 @@ import (
 
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/manifest/manifesttest"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/integration/scenario"
 )

@@ -10,8 +10,8 @@ import (
 
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
+	"ursula/core/node/datadir"
 	"ursula/core/restore"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 )
 

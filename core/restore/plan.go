@@ -13,8 +13,8 @@ import (
 	"ursula/core/cold/deletion"
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/search"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
-	"ursula/core/storage/datadir"
 	"ursula/core/stream"
 	"ursula/core/subscription"
 )

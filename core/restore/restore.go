@@ -28,8 +28,8 @@ import (
 	"ursula/core/base/backoff"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/flipfs"
 	"ursula/core/stream"
 )

@@ -7,7 +7,7 @@ import (
 	"path"
 	"strings"
 
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/index"
 	"ursula/core/storage/vfs"
 	"ursula/core/stream"

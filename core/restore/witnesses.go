@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"ursula/core/cold/search"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 )
 
 // ReadReplicas replays the groups of a data directory, so that a search can use their states. It

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"ursula/core/cold/coldobject"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/integration/chaos/clients"
 )

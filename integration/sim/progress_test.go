@@ -15,7 +15,7 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/core/cold/coldobject"
 	"ursula/core/cold/manifest"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/stream"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/control/placement"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/integration/wire"
 )
 

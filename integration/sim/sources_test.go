@@ -12,7 +12,7 @@ import (
 
 	"ursula/cmd/ursula/config"
 	"ursula/core/base/ask"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/integration/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"ursula/control/admin"
 	"ursula/core/base/feature"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 )
 
 // isOld reports whether a node runs as an earlier release, with the feature version of that.

@@ -13,8 +13,8 @@ import (
 	"ursula/cmd/ursula/server"
 	"ursula/core/base/invariants"
 	"ursula/core/node"
+	"ursula/core/node/datadir"
 	"ursula/core/node/replica"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs/faultfs"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/vfs/faultfs"
 )

@@ -17,7 +17,7 @@ import (
 	"ursula/cmd/ursula/confirm"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/agent"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs"
 )
 

@@ -23,8 +23,8 @@ import (
 	"ursula/core/httpapi/control"
 	"ursula/core/node"
 	"ursula/core/node/buckets"
+	"ursula/core/node/datadir"
 	"ursula/core/replication/group"
-	"ursula/core/storage/datadir"
 	"ursula/infra/natsd"
 )
 

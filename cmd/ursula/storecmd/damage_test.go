@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 
 	"ursula/control/stores"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 )
 
 func TestRecoverCorrectsAFlippedBitInTheSettings(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"ursula/cmd/ursula/coldstore"
 	"ursula/cmd/ursula/usage"
 	"ursula/control/stores"
+	"ursula/core/node/datadir"
 	"ursula/core/restore"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/core/storage/vfs/flipfs"
 )

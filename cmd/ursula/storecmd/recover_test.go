@@ -17,7 +17,7 @@ import (
 	"ursula/core/cold"
 	"ursula/core/cold/manifest"
 	"ursula/core/node"
-	"ursula/core/storage/datadir"
+	"ursula/core/node/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/core/store/namespace"
 	"ursula/core/stream"

@@ -15,9 +15,9 @@ import (
 	"ursula/core/cold/manifest"
 	"ursula/core/cold/repair"
 	"ursula/core/cold/search"
+	"ursula/core/node/datadir"
 	"ursula/core/objstore"
 	"ursula/core/restore"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 	"ursula/infra/aws/s3"
 )

@@ -12,8 +12,8 @@ import (
 	"ursula/control/membership/memberlist"
 	"ursula/control/placement"
 	"ursula/core/base/textfile"
+	"ursula/core/node/datadir"
 	"ursula/core/node/setup"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 )
 

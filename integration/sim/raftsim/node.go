@@ -12,9 +12,9 @@ import (
 
 	"ursula/core/base/buggify"
 	"ursula/core/base/invariants"
+	"ursula/core/node/datadir"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/journal"
 	"ursula/core/storage/raftlog"
 	"ursula/core/storage/raftsnap"

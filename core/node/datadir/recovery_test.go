@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"ursula/core/node/datadir"
 	"ursula/core/node/setup"
-	"ursula/core/storage/datadir"
 	"ursula/core/storage/vfs"
 )
 
