@@ -79,7 +79,9 @@ type files struct {
 func openFiles(ctx context.Context, c *config.Config, log *slog.Logger) (*files, error) {
 	store := c.Cold.Store
 	f := &files{log: log, refreshing: make(chan struct{}, 1), copies: remotefile.New(filepath.Join(os.TempDir(), "ursula"), s3.Options{
-		Endpoint: store.Endpoint, Region: store.Region, PathStyle: store.PathStyle,
+		Endpoint:  store.Endpoint,
+		Region:    store.Region,
+		PathStyle: store.PathStyle,
 	})}
 	f.alone = len(c.Forwards()) == 0
 	filecheck.Place(c, f.copies)
@@ -88,7 +90,10 @@ func openFiles(ctx context.Context, c *config.Config, log *slog.Logger) (*files,
 	}
 	var err error
 	f.policy, err = accesspolicy.Open(accesspolicy.Options{
-		Access: c.Access, AdminSecret: func() string { return "" }, Now: time.Now, Log: log,
+		Access:      c.Access,
+		AdminSecret: func() string { return "" },
+		Now:         time.Now,
+		Log:         log,
 	})
 	return f, f.copies.Explain(err)
 }

@@ -40,10 +40,16 @@ func writeChat(t *testing.T, objects objstore.Conditional, turns int, forks bool
 		}
 	}
 	n, err := node.Open(t.Context(), node.Options{
-		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 1, Shards: 1, SegmentBytes: 64 << 20,
-		Watermarks: cold.Watermarks{Flush: 200_000, Evict: 4 << 20, Reject: 64 << 20},
-		Objects:    func() (node.Objects, error) { return unclosed{objects}, nil }, CheckpointEvery: time.Hour,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              faultfs.New(),
+		Dir:             "data",
+		Engine:          node.RaftWAL,
+		Groups:          1,
+		Shards:          1,
+		SegmentBytes:    64 << 20,
+		Watermarks:      cold.Watermarks{Flush: 200_000, Evict: 4 << 20, Reject: 64 << 20},
+		Objects:         func() (node.Objects, error) { return unclosed{objects}, nil },
+		CheckpointEvery: time.Hour,
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	})
 	must(n, err)
 	random := rand.NewChaCha8([32]byte{})

@@ -19,7 +19,11 @@ import (
 func serve(t *testing.T, c *admintest.Cluster) (url string, stopped chan struct{}) {
 	stopped = make(chan struct{}, 1)
 	server := httptest.NewServer(admin.New(c, admin.Options{
-		Node: "1", Version: "v1", Boot: "b1", Secret: func() string { return secret }, Stop: func() { stopped <- struct{}{} },
+		Node:    "1",
+		Version: "v1",
+		Boot:    "b1",
+		Secret:  func() string { return secret },
+		Stop:    func() { stopped <- struct{}{} },
 		Digest: func(_ context.Context, group uint32, from uint64, _ time.Duration) (admin.Digest, error) {
 			if group > 3 {
 				return admin.Digest{}, admin.ErrGroup

@@ -39,8 +39,18 @@ func TestAMemberStartsWithoutTheBucket(t *testing.T) {
 	}
 	m := &fakeMachine{}
 	a, err := New(Options{
-		Node: "a", Bucket: empty, Wanted: "cluster.json", Admin: "http://127.0.0.1:1", Disk: m, Files: m, Service: m,
-		Certificates: m, FS: vfs.OS{}, State: t.TempDir(), AlarmAfter: time.Hour, Log: slog.New(slog.DiscardHandler),
+		Node:         "a",
+		Bucket:       empty,
+		Wanted:       "cluster.json",
+		Admin:        "http://127.0.0.1:1",
+		Disk:         m,
+		Files:        m,
+		Service:      m,
+		Certificates: m,
+		FS:           vfs.OS{},
+		State:        t.TempDir(),
+		AlarmAfter:   time.Hour,
+		Log:          slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -34,8 +34,17 @@ func TestANodeDoesNotStayDrainedWithoutTheLease(t *testing.T) {
 	}
 	m := &fakeMachine{}
 	a, err := New(Options{
-		Node: "a", Bucket: bucket, Wanted: "cluster.json", Admin: node.URL, Disk: m, Files: m, Service: m,
-		Certificates: m, FS: vfs.OS{}, State: t.TempDir(), Log: slog.New(slog.DiscardHandler),
+		Node:         "a",
+		Bucket:       bucket,
+		Wanted:       "cluster.json",
+		Admin:        node.URL,
+		Disk:         m,
+		Files:        m,
+		Service:      m,
+		Certificates: m,
+		FS:           vfs.OS{},
+		State:        t.TempDir(),
+		Log:          slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		t.Fatal(err)

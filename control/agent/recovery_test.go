@@ -70,9 +70,19 @@ func newLostSite(t *testing.T, admin string) *lostSite {
 	s := &lostSite{t: t, bucket: b, store: "old-1"}
 	files := dyingFS{site: s}
 	s.options = Options{
-		Node: "a", Bucket: b, Wanted: "cluster.json", Admin: admin, Disk: s, Service: s, FS: files, State: t.TempDir(),
-		Data: datadir.Dir{FS: files, Path: t.TempDir()}, Stop: func(context.Context) error { s.change(); return nil },
-		Busy: time.Millisecond, AlarmAfter: time.Hour, Log: slog.New(slog.DiscardHandler),
+		Node:       "a",
+		Bucket:     b,
+		Wanted:     "cluster.json",
+		Admin:      admin,
+		Disk:       s,
+		Service:    s,
+		FS:         files,
+		State:      t.TempDir(),
+		Data:       datadir.Dir{FS: files, Path: t.TempDir()},
+		Stop:       func(context.Context) error { s.change(); return nil },
+		Busy:       time.Millisecond,
+		AlarmAfter: time.Hour,
+		Log:        slog.New(slog.DiscardHandler),
 	}
 	err = errors.Join(
 		b.Put(t.Context(), "cluster.json", []byte(`{"nodes": {"a": {"address": "127.0.0.1"}, "b": {"address": "127.0.0.2"}}}`)),

@@ -74,7 +74,9 @@ func (f *failover) prepareElections() *election.Elections {
 	id := f.directory.Identity()
 	timers := raftgroup.TimersFor(id.Groups)
 	f.elections = election.New(election.Options{
-		Self: id.NodeID, Timeout: timers.Heartbeat, Contact: timers.Contact(),
+		Self:    id.NodeID,
+		Timeout: timers.Heartbeat,
+		Contact: timers.Contact(),
 		Replicas: func() (replicas []election.Replica) {
 			for _, e := range f.node.Host().Replicas() {
 				replicas = append(replicas, e)

@@ -154,10 +154,17 @@ func (m *Member) listen() error {
 		return err
 	}
 	m.Links, err = transport.New(transport.Options{
-		Identity: func() transport.PeerIdentity { return transport.PeerIdentity(m.identity()) },
-		Listener: l, Dial: o.Dial, Admit: m.admit, TLS: o.TLS, Logger: o.Log, CallBytes: o.Transit / 2, Secret: forward.IsSecret,
+		Identity:     func() transport.PeerIdentity { return transport.PeerIdentity(m.identity()) },
+		Listener:     l,
+		Dial:         o.Dial,
+		Admit:        m.admit,
+		TLS:          o.TLS,
+		Logger:       o.Log,
+		CallBytes:    o.Transit / 2,
+		Secret:       forward.IsSecret,
 		Edges:        transport.EdgeRights{Methods: rpc.Methods(rpc.Edges), Services: rpc.Services(rpc.Edges)},
-		Uncompressed: o.Uncompressed, ShortOfCPU: o.ShortOfCPU,
+		Uncompressed: o.Uncompressed,
+		ShortOfCPU:   o.ShortOfCPU,
 	})
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -166,9 +173,16 @@ func (m *Member) listen() error {
 	m.Raft = rafttransport.New(m.Links, rafttransport.Options{EntryBytes: o.Transit, Node: self, Secret: raftgroup.IsSecret})
 	m.failover.connect(m.Links, m.Raft)
 	m.bootstrap = &bootstrap.Bootstrap{
-		Directory: directory{o.Directory, &m.store}, Members: m.Members, Peers: m.Links,
-		Listed: listed(o.Peers), Address: cmp.Or(o.Peers[self], o.Address), Traits: o.Traits(), Groups: o.Groups,
-		CheckStore: o.CheckStore, Step: o.Step, Log: o.Log,
+		Directory:  directory{o.Directory, &m.store},
+		Members:    m.Members,
+		Peers:      m.Links,
+		Listed:     listed(o.Peers),
+		Address:    cmp.Or(o.Peers[self], o.Address),
+		Traits:     o.Traits(),
+		Groups:     o.Groups,
+		CheckStore: o.CheckStore,
+		Step:       o.Step,
+		Log:        o.Log,
 	}
 	m.Links.Handle(rpc.Hello, func(_ context.Context, _ string, hello []byte) ([]byte, error) { return m.bootstrap.Answer(hello) })
 	refuseGroups(m.Links)
@@ -255,10 +269,25 @@ func (m *Member) Start(n *node.Node, reports Reports, reconnected func()) {
 	groups := replicas{node: n}
 	groups.censuses = newCensuses(groups.counted, n.Now, o.Log)
 	r := reconciler.New(reconciler.Options{
-		Self: m.Members.self, Members: shared, Groups: groups, Peers: reporters{m.Links},
-		First: m.Members.initialList(), Traits: o.Traits, Directory: o.Directory, ReplaceAfter: o.ReplaceAfter,
-		Cold: reports.Cold, Bill: reports.Bill, Volume: reports.Volume, Health: reports.Health, Wanted: reports.Wanted, Probation: m.watchdog,
-		PerNode: o.PerNode, PerGroup: reportPerGroup, Outage: outage, Log: o.Log, Violations: o.Violations,
+		Self:         m.Members.self,
+		Members:      shared,
+		Groups:       groups,
+		Peers:        reporters{m.Links},
+		First:        m.Members.initialList(),
+		Traits:       o.Traits,
+		Directory:    o.Directory,
+		ReplaceAfter: o.ReplaceAfter,
+		Cold:         reports.Cold,
+		Bill:         reports.Bill,
+		Volume:       reports.Volume,
+		Health:       reports.Health,
+		Wanted:       reports.Wanted,
+		Probation:    m.watchdog,
+		PerNode:      o.PerNode,
+		PerGroup:     reportPerGroup,
+		Outage:       outage,
+		Log:          o.Log,
+		Violations:   o.Violations,
 	})
 	m.reconciler.Store(r)
 	m.store.Store(n.Cold().Identity)

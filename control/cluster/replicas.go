@@ -29,9 +29,19 @@ func (r replicas) View() []placement.Replica {
 			load, stored = r.load(e), e.Replica().Stored()
 		}
 		all = append(all, placement.Replica{
-			Group: e.Group(), Leader: v.Leader, Leads: v.Leads, Term: v.Term, Settled: v.Settled,
-			Voters: v.Voters, Learners: v.Learners, Last: v.Last, Applied: v.Applied, Load: load, Stored: placement.Stored(stored),
-			Agreed: placement.Span(v.Agreed), Successor: v.Successor,
+			Group:     e.Group(),
+			Leader:    v.Leader,
+			Leads:     v.Leads,
+			Term:      v.Term,
+			Settled:   v.Settled,
+			Voters:    v.Voters,
+			Learners:  v.Learners,
+			Last:      v.Last,
+			Applied:   v.Applied,
+			Load:      load,
+			Stored:    placement.Stored(stored),
+			Agreed:    placement.Span(v.Agreed),
+			Successor: v.Successor,
 		})
 	}
 	return all

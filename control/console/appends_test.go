@@ -24,7 +24,9 @@ func TestTheServersPagePlotsAppends(t *testing.T) {
 			members = append(members, placement.MemberStatus{ID: id, Reachable: true})
 		}
 		page := get(console.New(console.Options{
-			Streams: &streams{}, Access: credentials{}, URL: func(*http.Request) string { return "http://streams.test" },
+			Streams:    &streams{},
+			Access:     credentials{},
+			URL:        func(*http.Request) string { return "http://streams.test" },
 			Status:     func() (placement.Status, bool) { return placement.Status{Members: members}, true },
 			EdgeHealth: func() placement.Health { return placement.Health{} },
 			History: func(ctx context.Context, member string) ([]history.Sample, error) {

@@ -43,8 +43,11 @@ func (credentials) Allow(r *http.Request, _ access.Operation, _ string) (access.
 func open(public bool) (*streams, http.Handler) {
 	s := &streams{}
 	return s, console.New(console.Options{
-		Streams: s, Access: credentials{}, Public: public, History: noHistory,
-		URL: func(*http.Request) string { return "http://streams.test" },
+		Streams: s,
+		Access:  credentials{},
+		Public:  public,
+		History: noHistory,
+		URL:     func(*http.Request) string { return "http://streams.test" },
 		Status: func() (placement.Status, bool) {
 			return placement.Status{Members: []placement.MemberStatus{{ID: "node-7"}}}, true
 		},

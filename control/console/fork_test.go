@@ -29,7 +29,12 @@ const (
 func newBranches(t *testing.T) *branches {
 	store := httpapitest.New()
 	b := &branches{t: t, streams: httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: store, Reader: store, Tails: store, Records: store, Buckets: store.Buckets(),
+		Access:  access.AllowAll{},
+		Writer:  store,
+		Reader:  store,
+		Tails:   store,
+		Records: store,
+		Buckets: store.Buckets(),
 	})}
 	b.served = console.New(console.Options{Streams: b.streams, Access: credentials{}, URL: func(*http.Request) string { return "http://streams.test" }})
 	b.send(http.MethodPut, "/acme", `{"max_bytes":1000000}`)

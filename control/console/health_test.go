@@ -17,7 +17,10 @@ func TestTheServersPageShowsHealth(t *testing.T) {
 		Certificate: placement.Certificate{Expires: time.Date(2031, 2, 3, 0, 0, 0, 0, time.UTC)},
 	}}
 	page := get(console.New(console.Options{
-		Streams: &streams{}, Access: credentials{}, History: noHistory, URL: func(*http.Request) string { return "http://streams.test" },
+		Streams: &streams{},
+		Access:  credentials{},
+		History: noHistory,
+		URL:     func(*http.Request) string { return "http://streams.test" },
 		Status: func() (placement.Status, bool) {
 			return placement.Status{Members: []placement.MemberStatus{member}, Groups: []placement.GroupStatus{{DominantKey: "acme/<i>"}}}, true
 		},

@@ -65,9 +65,16 @@ func (c *Console) stream(w http.ResponseWriter, r *http.Request) {
 		c.renderStreamError(w, r, name, path, a)
 		return
 	}
-	d := &streamInfo{bucket: s.bucket, name: name, path: path, url: c.URL(r) + path,
-		contentType: a.header.Get("Content-Type"), tail: a.header.Get("Stream-Next-Offset"), closed: a.header.Get("Stream-Closed") == "true",
-		numbered: strings.Contains(a.header.Get("Stream-Extensions"), "json-record-coordinates")}
+	d := &streamInfo{
+		bucket:      s.bucket,
+		name:        name,
+		path:        path,
+		url:         c.URL(r) + path,
+		contentType: a.header.Get("Content-Type"),
+		tail:        a.header.Get("Stream-Next-Offset"),
+		closed:      a.header.Get("Stream-Closed") == "true",
+		numbered:    strings.Contains(a.header.Get("Stream-Extensions"), "json-record-coordinates"),
+	}
 	d.messages = integer(a.header.Get("Stream-Record-Next")) - integer(a.header.Get("Stream-Record-First"))
 	d.legacy = c.hasLegacyOffsets(r, d)
 	d.covered = d.position(a.header.Get("Stream-Snapshot-Offset"))

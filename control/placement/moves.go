@@ -26,8 +26,14 @@ type movePlanner struct {
 // leader could not execute them, and its followers will elect another.
 func Moves(v View, l Limits) []Move {
 	p := &movePlanner{
-		View: v, limits: l, members: map[string]Member{}, busy: map[uint32]bool{}, changes: map[string]int{},
-		learners: map[string]int{}, transfers: map[string]int{}, leads: map[string]int{},
+		View:      v,
+		limits:    l,
+		members:   map[string]Member{},
+		busy:      map[uint32]bool{},
+		changes:   map[string]int{},
+		learners:  map[string]int{},
+		transfers: map[string]int{},
+		leads:     map[string]int{},
 	}
 	for _, m := range v.Members {
 		p.members[m.ID] = m

@@ -117,9 +117,19 @@ func Summarize(r membership.List, v View) Status {
 	for _, m := range r.Members {
 		seen := v.member(m.ID)
 		status := MemberStatus{
-			ID: m.ID, Address: m.Address, Disk: m.Disk, State: m.State, Since: m.Since,
-			Replaced: m.Successor != nil, Zone: m.Zone, Reachable: seen.Reachable || seen.Health.Suspended, Gone: seen.Gone,
-			Cold: seen.Cold, Health: seen.Health, Bill: seen.Bill, Volume: seen.Volume,
+			ID:        m.ID,
+			Address:   m.Address,
+			Disk:      m.Disk,
+			State:     m.State,
+			Since:     m.Since,
+			Replaced:  m.Successor != nil,
+			Zone:      m.Zone,
+			Reachable: seen.Reachable || seen.Health.Suspended,
+			Gone:      seen.Gone,
+			Cold:      seen.Cold,
+			Health:    seen.Health,
+			Bill:      seen.Bill,
+			Volume:    seen.Volume,
 		}
 		for i := range v.Groups {
 			status.count(&v.Groups[i])
@@ -169,9 +179,20 @@ func (s Status) Behind(id string) (n int) {
 
 func (g Group) status() GroupStatus {
 	return GroupStatus{
-		ID: g.ID, Leader: g.Leader, Voters: g.Voters, Learners: g.Learners, Settled: g.Settled,
-		Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends, Slots: g.Slots, Into: g.Into, Stored: g.Stored,
-		Unflushed: g.Load.Unflushed, Mismatched: g.Mismatched, DominantKey: g.Load.DominantKey,
+		ID:          g.ID,
+		Leader:      g.Leader,
+		Voters:      g.Voters,
+		Learners:    g.Learners,
+		Settled:     g.Settled,
+		Bytes:       g.Load.Bytes,
+		Streams:     g.Load.Streams,
+		Appends:     g.Load.Appends,
+		Slots:       g.Slots,
+		Into:        g.Into,
+		Stored:      g.Stored,
+		Unflushed:   g.Load.Unflushed,
+		Mismatched:  g.Mismatched,
+		DominantKey: g.Load.DominantKey,
 	}
 }
 

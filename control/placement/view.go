@@ -167,8 +167,14 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	for _, m := range r.Members {
 		report, answered := reports[m.ID]
 		v.Members = append(v.Members, Member{
-			ID: m.ID, State: m.State, Zone: m.Zone, Reachable: answered && !report.Health.Suspended,
-			Cold: report.Cold, Health: report.Health, Bill: report.Bill, Volume: report.Volume,
+			ID:        m.ID,
+			State:     m.State,
+			Zone:      m.Zone,
+			Reachable: answered && !report.Health.Suspended,
+			Cold:      report.Cold,
+			Health:    report.Health,
+			Bill:      report.Bill,
+			Volume:    report.Volume,
 		})
 	}
 	a := assembly{led: make(map[uint32]claim, len(own)), logs: logsByGroup(reports)}
@@ -285,9 +291,16 @@ func (v View) Input(replicas int, shared bool) Input {
 		load := GroupLoad{ID: g.ID, Slots: g.Slots}
 		if g.LeaderReported {
 			load = GroupLoad{
-				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots, Indivisible: g.Indivisible,
-				Bytes: g.Load.Bytes, Streams: g.Load.Streams, Appends: g.Load.Appends,
-				EntryBytes: g.Load.EntryBytes, KeepWhole: v.FeatureVersion >= feature.LargeGroups && !g.Load.Spread,
+				ID:          g.ID,
+				Settled:     g.Settled,
+				Voters:      g.Voters,
+				Slots:       g.Slots,
+				Indivisible: g.Indivisible,
+				Bytes:       g.Load.Bytes,
+				Streams:     g.Load.Streams,
+				Appends:     g.Load.Appends,
+				EntryBytes:  g.Load.EntryBytes,
+				KeepWhole:   v.FeatureVersion >= feature.LargeGroups && !g.Load.Spread,
 			}
 		}
 		p.Groups = append(p.Groups, load)
@@ -309,7 +322,13 @@ func (s Status) Input() (Input, Placement) {
 		load := GroupLoad{ID: g.ID, Slots: g.Slots}
 		if answers[g.Leader] {
 			load = GroupLoad{
-				ID: g.ID, Settled: g.Settled, Voters: g.Voters, Slots: g.Slots, Bytes: g.Bytes, Streams: g.Streams, Appends: g.Appends,
+				ID:        g.ID,
+				Settled:   g.Settled,
+				Voters:    g.Voters,
+				Slots:     g.Slots,
+				Bytes:     g.Bytes,
+				Streams:   g.Streams,
+				Appends:   g.Appends,
 				KeepWhole: g.DominantKey != "",
 			}
 		}

@@ -172,8 +172,15 @@ func (s *Service) step(r admin.ScrubRequest) admin.NodeScrub {
 		}
 		for _, g := range j.objects() {
 			status.Groups = append(status.Groups, admin.GroupScrub{
-				Group: g.Group, Done: g.Done, Waiting: g.Waiting, Backups: g.Backups, Shared: g.Shared, Held: g.Held,
-				Forked: admin.Sample(g.Forked), Expired: admin.Sample(g.Expired), Damaged: admin.Sample(g.Damaged),
+				Group:   g.Group,
+				Done:    g.Done,
+				Waiting: g.Waiting,
+				Backups: g.Backups,
+				Shared:  g.Shared,
+				Held:    g.Held,
+				Forked:  admin.Sample(g.Forked),
+				Expired: admin.Sample(g.Expired),
+				Damaged: admin.Sample(g.Damaged),
 				Digests: new(admin.Sample(g.Digests)),
 			})
 		}

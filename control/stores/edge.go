@@ -33,7 +33,10 @@ type Archive struct {
 func (s *Stack) OpenEdge(m Members) (_ node.Objects, archive Archive, err error) {
 	l := s.options.Store
 	members := peerstore.New(peerstore.Options{
-		Local: noObjects{}, Remote: m.Remote, Peers: func(string) []string { return m.IDs() }, Logger: s.options.Log,
+		Local:  noObjects{},
+		Remote: m.Remote,
+		Peers:  func(string) []string { return m.IDs() },
+		Logger: s.options.Log,
 	})
 	s.OnClose(members.Close)
 	if l.URL == "" {

@@ -25,7 +25,12 @@ func (m *Manager) openHealing(local objstore.Store) objstore.Store {
 	}
 	m.healer = heal.New(options)
 	m.patrol = heal.NewPatrol(heal.PatrolOptions{
-		Objects: m.current, Healer: m.healer, FS: o.FS, File: filepath.Join(o.Data, patrolFile), Pacer: o.Pacer, Log: o.Log,
+		Objects: m.current,
+		Healer:  m.healer,
+		FS:      o.FS,
+		File:    filepath.Join(o.Data, patrolFile),
+		Pacer:   o.Pacer,
+		Log:     o.Log,
 	})
 	return m.healer
 }

@@ -289,8 +289,14 @@ func (m *Manager) Stop() error {
 
 func (m *Manager) moveOptions(from objstore.Location, former, current objstore.Store) moving.Options {
 	o := moving.Options{
-		Current: current, Former: former, FormerFirst: !from.Shared(), MaxObject: peerstore.DefaultMaxObject, Pacer: m.options.Pacer,
-		Owns: manifest.IsStoreKey, Moves: isColdObject, Backups: manifest.BackupsPrefix,
+		Current:     current,
+		Former:      former,
+		FormerFirst: !from.Shared(),
+		MaxObject:   peerstore.DefaultMaxObject,
+		Pacer:       m.options.Pacer,
+		Owns:        manifest.IsStoreKey,
+		Moves:       isColdObject,
+		Backups:     manifest.BackupsPrefix,
 		First: func(key string) bool { // each member starts with the groups that it leads
 			id, _ := coldobject.ParseKey(key)
 			return m.node.Leads(id.Group)

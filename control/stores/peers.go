@@ -101,7 +101,13 @@ func (p *Peers) open(local objstore.Store) *peerstore.Store {
 	p.own = p.stores.ownCopies(local)
 	p.serve(rpc.ServiceObjects, served)
 	p.serve(rpc.ServiceReads, readOnly{served})
-	return peerstore.New(peerstore.Options{Local: read, Distant: p.location.Shared(), Remote: p.client, Peers: p.Holders, Logger: p.log})
+	return peerstore.New(peerstore.Options{
+		Local:   read,
+		Distant: p.location.Shared(),
+		Remote:  p.client,
+		Peers:   p.Holders,
+		Logger:  p.log,
+	})
 }
 
 func (p *Peers) serve(service rpc.Service, store objstore.Store) {
@@ -138,8 +144,16 @@ func (p *Peers) start(ctx context.Context, n Node) {
 		n.Size = nil // a repair looks after the objects in a shared store
 	}
 	mirror := peerstore.NewMirror(peerstore.MirrorOptions{
-		Local: p.own, Remote: p.client, Peers: p.Holders, Catalog: mirrorCatalog{n.Catalog, p}, CatchUp: n.CatchUp, Logger: p.log,
-		Pushed: func() bool { return !p.joining() }, Fetches: p.stores.options.Receivers / 2, Lost: p.stores.Auditor.NotFound, Size: n.Size,
+		Local:   p.own,
+		Remote:  p.client,
+		Peers:   p.Holders,
+		Catalog: mirrorCatalog{n.Catalog, p},
+		CatchUp: n.CatchUp,
+		Logger:  p.log,
+		Pushed:  func() bool { return !p.joining() },
+		Fetches: p.stores.options.Receivers / 2,
+		Lost:    p.stores.Auditor.NotFound,
+		Size:    n.Size,
 	})
 	p.mirror.Store(mirror)
 	p.running.Go(func() { mirror.Run(ctx) })

@@ -117,10 +117,15 @@ const maxProblem = 16 << 10
 func refusal(op, url string, r *http.Response) *Error {
 	body, _ := io.ReadAll(io.LimitReader(r.Body, maxProblem))
 	e := &Error{
-		Op: op, URL: url, Status: r.StatusCode, Title: http.StatusText(r.StatusCode),
+		Op:         op,
+		URL:        url,
+		Status:     r.StatusCode,
+		Title:      http.StatusText(r.StatusCode),
 		RetryAfter: retryAfter(r.Header.Get(headerRetryAfter), time.Now()),
-		Next:       nextOffset(r.Header), Closed: isTrue(r.Header, headerClosed),
-		Epoch: r.Header.Get(headerEpoch), Expected: r.Header.Get(headerExpectedSeq),
+		Next:       nextOffset(r.Header),
+		Closed:     isTrue(r.Header, headerClosed),
+		Epoch:      r.Header.Get(headerEpoch),
+		Expected:   r.Header.Get(headerExpectedSeq),
 	}
 	e.explain(r.Header.Get(headerContentType), body)
 	if why := redirect.Explain(r); why != "" {

@@ -33,8 +33,15 @@ type checkpointer struct {
 
 func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, count *FlushStats) *checkpointer {
 	return &checkpointer{
-		options: o, store: o.Store, manifest: o.Manifest, claim: c, uploads: uploads, trace: o.Trace, count: count, now: o.Now,
-		roots: &rootClaimer{claim: c, puts: &uploads.puts, outdated: o.Manifest.Outdated},
+		options:  o,
+		store:    o.Store,
+		manifest: o.Manifest,
+		claim:    c,
+		uploads:  uploads,
+		trace:    o.Trace,
+		count:    count,
+		now:      o.Now,
+		roots:    &rootClaimer{claim: c, puts: &uploads.puts, outdated: o.Manifest.Outdated},
 	}
 }
 
@@ -173,8 +180,16 @@ func (cp *checkpointer) write(ctx context.Context, r *replica, cut *stream.Cut, 
 		return false
 	}
 	next := manifest.Root{
-		Group: r.ID(), Term: p.term, Applied: applied, Cut: cut.Time(), State: cut.State(), Streams: cut.Streams(),
-		Metadata: metadata, Tables: tables, Full: full, Share: cut.Claim(),
+		Group:    r.ID(),
+		Term:     p.term,
+		Applied:  applied,
+		Cut:      cut.Time(),
+		State:    cut.State(),
+		Streams:  cut.Streams(),
+		Metadata: metadata,
+		Tables:   tables,
+		Full:     full,
+		Share:    cut.Claim(),
 	}
 	if len(t.table.Blocks) > 0 {
 		next.Tables = append(next.Tables, t.table)

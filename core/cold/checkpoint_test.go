@@ -118,9 +118,15 @@ func (w *world) restartOn(t tester, store objstore.Store) {
 		w.stop()
 	}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Compress: always, Pacer: w.pacer,
-		Manifest:   &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
-		Violations: w.violations, AskChild: w.askChild,
+		Store:       store,
+		Reader:      cold.NewReader(w.store, 0),
+		Budget:      w.budget,
+		ObjectBytes: 10_000,
+		Compress:    always,
+		Pacer:       w.pacer,
+		Manifest:    &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite, Outdated: func(err error) { w.outdated = err }},
+		Violations:  w.violations,
+		AskChild:    w.askChild,
 	})
 	w.flusher.Claimed(w.store, testStore)
 	for _, g := range w.groups() {

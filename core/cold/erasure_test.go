@@ -74,10 +74,15 @@ func (a *archive) elect(t *testing.T) {
 	a.stop()
 	a.group.succeed(true)
 	a.flusher = cold.NewFlusher(cold.Options{
-		Store: a.store, Reader: cold.NewReader(a.store, 0), Budget: a.budget, EraseWithin: a.deadline,
-		ObjectBytes: int64(a.objectBytes), CompactedBytes: func(uint32) int { return a.objectBytes },
-		Manifest: &cold.Manifest{Interval: a.interval, Grace: time.Hour}, ScanEvery: day,
-		Now: func() time.Time { return time.Now().Add(time.Duration(a.skipped.Load())) },
+		Store:          a.store,
+		Reader:         cold.NewReader(a.store, 0),
+		Budget:         a.budget,
+		EraseWithin:    a.deadline,
+		ObjectBytes:    int64(a.objectBytes),
+		CompactedBytes: func(uint32) int { return a.objectBytes },
+		Manifest:       &cold.Manifest{Interval: a.interval, Grace: time.Hour},
+		ScanEvery:      day,
+		Now:            func() time.Time { return time.Now().Add(time.Duration(a.skipped.Load())) },
 	})
 	a.flusher.Claimed(a.store, testStore)
 	a.flusher.Add(a.group)

@@ -89,8 +89,13 @@ func (m mortal) ReadAged(ctx context.Context, key string, limit int64) ([]byte, 
 func (w *world) live(t tester, s *steps) {
 	b := mortal{w.store, s}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: b, Reader: cold.NewReader(b, 0), Budget: w.budget, ObjectBytes: 10_000, ScanEvery: 3 * testGrace, Compress: always,
-		Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(err error) { w.outdated = err }},
+		Store:       b,
+		Reader:      cold.NewReader(b, 0),
+		Budget:      w.budget,
+		ObjectBytes: 10_000,
+		ScanEvery:   3 * testGrace,
+		Compress:    always,
+		Manifest:    &cold.Manifest{Interval: testInterval, Grace: testGrace, Outdated: func(err error) { w.outdated = err }},
 	})
 	w.flusher.Claimed(b, testStore)
 	w.group.recommit(func(*stream.Command) (bool, error) {

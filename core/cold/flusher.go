@@ -173,9 +173,21 @@ func NewFlusher(o Options) *Flusher {
 	f.backups = &backupLoader{store: o.Store, manifest: o.Manifest, claim: &f.claim, replicas: f.replicas, tasks: f.tasks, log: o.Logger}
 	f.backups.pacer, f.backups.tables = o.Pacer, deletion.NewTableCache(o.Pacer)
 	f.compactor = &compactor{
-		settings: compactionOf(&o), hasManifest: o.Manifest != nil, store: o.Store, reader: o.Reader, replicas: f.replicas,
-		uploads: f.uploads, tasks: f.tasks, movable: o.Movable, maxBytes: o.CompactedBytes, log: o.Logger, count: &f.count, kick: f.Kick,
-		pace: f.pace, now: o.Now, schedule: scheduleFor(o.EraseWithin),
+		settings:    compactionOf(&o),
+		hasManifest: o.Manifest != nil,
+		store:       o.Store,
+		reader:      o.Reader,
+		replicas:    f.replicas,
+		uploads:     f.uploads,
+		tasks:       f.tasks,
+		movable:     o.Movable,
+		maxBytes:    o.CompactedBytes,
+		log:         o.Logger,
+		count:       &f.count,
+		kick:        f.Kick,
+		pace:        f.pace,
+		now:         o.Now,
+		schedule:    scheduleFor(o.EraseWithin),
 	}
 	f.sweepTurn = &sweepTurn{uploads: f.uploads, reclaim: f.reclaimer.reclaim, kick: f.Kick}
 	f.inspector = &inspector{options: &o, claim: &f.claim, replicas: f.replicas, log: o.Logger, count: &f.count, tables: f.backups.tables}
@@ -183,13 +195,30 @@ func NewFlusher(o Options) *Flusher {
 		f.inspector.tasks[i].kick = f.Kick
 	}
 	f.sweeper = &sweeper{
-		store: o.Store, manifest: o.Manifest, reader: o.Reader, replicas: f.replicas, scanEvery: o.ScanEvery, count: &f.count, inspector: f.inspector,
-		proceed: f.sweepTurn.proceed, reclaim: f.reclaimer.reclaim, kick: f.Kick, puts: &f.uploads.puts, deletes: storeBackoff{log: o.Logger},
+		store:      o.Store,
+		manifest:   o.Manifest,
+		reader:     o.Reader,
+		replicas:   f.replicas,
+		scanEvery:  o.ScanEvery,
+		count:      &f.count,
+		inspector:  f.inspector,
+		proceed:    f.sweepTurn.proceed,
+		reclaim:    f.reclaimer.reclaim,
+		kick:       f.Kick,
+		puts:       &f.uploads.puts,
+		deletes:    storeBackoff{log: o.Logger},
 		violations: o.Violations,
 	}
 	f.scrubber = &scrubber{
-		store: o.Store, requests: &f.scrubs, replicas: f.replicas, uploads: f.uploads, checkpoints: checkpoints, backups: f.backups,
-		tasks: f.tasks, digests: o.ScrubDigests, reclaim: f.reclaimer.reclaim,
+		store:       o.Store,
+		requests:    &f.scrubs,
+		replicas:    f.replicas,
+		uploads:     f.uploads,
+		checkpoints: checkpoints,
+		backups:     f.backups,
+		tasks:       f.tasks,
+		digests:     o.ScrubDigests,
+		reclaim:     f.reclaimer.reclaim,
 	}
 	return f
 }

@@ -53,8 +53,12 @@ func TestCompactionHealsItsSources(t *testing.T) {
 				check(peer.Put(t.Context(), key, content))
 				check(w.store.Put(t.Context(), key, damage(content)))
 				healer := heal.New(heal.Options{
-					Local: w.store, Remote: peerDisk{peer}, Peers: func(string) []string { return []string{"b"} },
-					MaxObject: 1 << 20, Report: func(string, heal.Finding) {}, Log: slog.New(slog.DiscardHandler),
+					Local:     w.store,
+					Remote:    peerDisk{peer},
+					Peers:     func(string) []string { return []string{"b"} },
+					MaxObject: 1 << 20,
+					Report:    func(string, heal.Finding) {},
+					Log:       slog.New(slog.DiscardHandler),
 				})
 				defer healer.Close()
 				reader := cold.NewReader(healer, 0)

@@ -77,8 +77,13 @@ func (w *world) meter(t *testing.T, tableTime time.Duration, memory int, others 
 	w.stop()
 	s := &meteredStore{Store: w.store, tableTime: tableTime, groups: make(map[uint32]int)}
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: s, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000, Violations: w.violations,
-		CompactedBytes: func(uint32) int { return memory }, Manifest: &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite},
+		Store:          s,
+		Reader:         cold.NewReader(w.store, 0),
+		Budget:         w.budget,
+		ObjectBytes:    10_000,
+		Violations:     w.violations,
+		CompactedBytes: func(uint32) int { return memory },
+		Manifest:       &cold.Manifest{Interval: testInterval, Grace: testGrace, Rewrite: w.rewrite},
 	})
 	w.flusher.Claimed(w.store, testStore)
 	for _, g := range append(others, w.group) {

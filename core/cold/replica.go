@@ -49,8 +49,14 @@ type replica struct {
 func newReplica(g Group, set *replicaSet) *replica {
 	o := set.options
 	return &replica{
-		Group: g, log: o.Logger, count: set.count, gate: deletion.NewGate(o.Store, g, o.Manifest != nil),
-		jobs: set.jobs, set: set, storing: newMutex(), sweep: sweepState{moved: make(map[uint64]time.Time)},
+		Group:   g,
+		log:     o.Logger,
+		count:   set.count,
+		gate:    deletion.NewGate(o.Store, g, o.Manifest != nil),
+		jobs:    set.jobs,
+		set:     set,
+		storing: newMutex(),
+		sweep:   sweepState{moved: make(map[uint64]time.Time)},
 	}
 }
 

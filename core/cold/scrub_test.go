@@ -42,8 +42,13 @@ func (w *world) scrub(t *testing.T) (reports []cold.ScrubReport) {
 func (w *world) withoutManifest(t *testing.T, objectBytes int64) {
 	w.stop()
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: w.store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: objectBytes, Compress: always,
-		Compact: &cold.Compaction{Interval: testInterval, Shared: true}, AskChild: w.askChild,
+		Store:       w.store,
+		Reader:      cold.NewReader(w.store, 0),
+		Budget:      w.budget,
+		ObjectBytes: objectBytes,
+		Compress:    always,
+		Compact:     &cold.Compaction{Interval: testInterval, Shared: true},
+		AskChild:    w.askChild,
 	})
 	w.flusher.Add(w.group)
 	w.stop = (&node{flusher: w.flusher}).run(t)

@@ -145,8 +145,12 @@ func TestGroupsTakeTurnsAtCompaction(t *testing.T) {
 		defer func() { w.stop() }()
 		w.stop()
 		w.flusher = cold.NewFlusher(cold.Options{
-			Store: slow{w.store, &w.pause, &w.denials}, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
-			CompactedBytes: func(uint32) int { return 10_000 }, Manifest: &cold.Manifest{Interval: testInterval},
+			Store:          slow{w.store, &w.pause, &w.denials},
+			Reader:         cold.NewReader(w.store, 0),
+			Budget:         w.budget,
+			ObjectBytes:    10_000,
+			CompactedBytes: func(uint32) int { return 10_000 },
+			Manifest:       &cold.Manifest{Interval: testInterval},
 		})
 		w.flusher.Claimed(w.store, testStore)
 		w.stop = (&node{flusher: w.flusher}).run(t)

@@ -46,8 +46,12 @@ func (w *world) fallBehind(t *testing.T, store *distantStore, streams, memory in
 	}
 	store.Store = w.store
 	w.flusher = cold.NewFlusher(cold.Options{
-		Store: store, Reader: cold.NewReader(w.store, 0), Budget: w.budget, ObjectBytes: 10_000,
-		CompactedBytes: func(uint32) int { return memory }, Manifest: &cold.Manifest{Interval: time.Hour},
+		Store:          store,
+		Reader:         cold.NewReader(w.store, 0),
+		Budget:         w.budget,
+		ObjectBytes:    10_000,
+		CompactedBytes: func(uint32) int { return memory },
+		Manifest:       &cold.Manifest{Interval: time.Hour},
 	})
 	w.flusher.Claimed(w.store, testStore)
 	w.flusher.Add(w.group)

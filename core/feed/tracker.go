@@ -63,9 +63,14 @@ type peer struct {
 
 func newTracker(changed func([]stream.Event), gap func()) *tracker {
 	return &tracker{
-		changed: changed, gap: gap, kick: make(chan struct{}, 1), progressed: make(chan struct{}),
-		wanted: make(map[Key]int), peers: make(map[string]*peer), known: make(map[uint32]progress),
-		planned: math.MaxUint64, // nobody waits for a tracker that does not run
+		changed:    changed,
+		gap:        gap,
+		kick:       make(chan struct{}, 1),
+		progressed: make(chan struct{}),
+		wanted:     make(map[Key]int),
+		peers:      make(map[string]*peer),
+		known:      make(map[uint32]progress),
+		planned:    math.MaxUint64, // nobody waits for a tracker that does not run
 	}
 }
 

@@ -72,8 +72,17 @@ func openPublicPort(t *testing.T, loops bool, limit string) *publicPort {
 	st, now := httpapitest.New(), func() time.Time { return time.Unix(1_800_000_000, 0) }
 	p := &publicPort{t: t, store: st, guard: annsGuard(t, limit, now), begun: make(chan struct{}, 1000)}
 	p.handler = httpapi.New(httpapi.Options{
-		Access: p.guard, Writer: st, Reader: st, Records: st, Tails: st, Buckets: st.Buckets(), Changes: st.Feed, Now: now,
-		MaxBody: 10 << 10, InFlight: 64 << 10, Origins: []string{"https://app.example"},
+		Access:   p.guard,
+		Writer:   st,
+		Reader:   st,
+		Records:  st,
+		Tails:    st,
+		Buckets:  st.Buckets(),
+		Changes:  st.Feed,
+		Now:      now,
+		MaxBody:  10 << 10,
+		InFlight: 64 << 10,
+		Origins:  []string{"https://app.example"},
 	})
 	trusted, err := proxies.Parse("127.0.0.0/8")
 	if err != nil {

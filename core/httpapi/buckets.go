@@ -121,8 +121,14 @@ func (h *bucketHandler) describeBucket(w http.ResponseWriter, r *http.Request, t
 		return err
 	}
 	return writeJSON(w, bucketDocument{b.Name, b.Created, b.Settings, &usageDocument{
-		Streams: used.Streams, Bytes: used.Bytes, Appends: used.Appends, Written: used.Written, ByteHours: used.ByteHours,
-		DeletedStreams: used.DeletedStreams, MetadataBytes: used.MetadataBytes, Subscriptions: used.Subscriptions,
+		Streams:        used.Streams,
+		Bytes:          used.Bytes,
+		Appends:        used.Appends,
+		Written:        used.Written,
+		ByteHours:      used.ByteHours,
+		DeletedStreams: used.DeletedStreams,
+		MetadataBytes:  used.MetadataBytes,
+		Subscriptions:  used.Subscriptions,
 	}})
 }
 

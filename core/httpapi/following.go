@@ -36,7 +36,13 @@ const (
 
 func newFollowServer(o *Options) *follow.Server {
 	return follow.New(follow.Options{
-		Feed: o.Changes, Reader: o.Reader, Present: o.Present, Lister: o.Buckets, Awareness: o.Awareness, Heartbeat: o.Heartbeat, Queued: o.Queued,
+		Feed:      o.Changes,
+		Reader:    o.Reader,
+		Present:   o.Present,
+		Lister:    o.Buckets,
+		Awareness: o.Awareness,
+		Heartbeat: o.Heartbeat,
+		Queued:    o.Queued,
 		ReadBytes: o.Answers / 4,
 		Explain: func(name stream.Name, err error) follow.Problem {
 			if errors.Is(err, access.ErrHidden) || isUnknownToEarlierNode(name, err, o.Level) {

@@ -73,36 +73,87 @@ func New(opts Options) *Handler {
 	)
 	requests.lowMemory, responses.lowMemory, responses.waiting = o.Short, o.Short, quota.NewCounter(o.Waiting)
 	h := &Handler{
-		tracker: tracker, auth: auth, delegation: o.AccessSettings, errs: errs, elsewhere: o.Elsewhere, featureVersion: o.Level,
-		readOrigins:  newReadOrigins(o.Origins, o.Credentials),
-		writeOrigins: newWriteOrigins(o.Origins, o.PublicURL),
+		tracker:        tracker,
+		auth:           auth,
+		delegation:     o.AccessSettings,
+		errs:           errs,
+		elsewhere:      o.Elsewhere,
+		featureVersion: o.Level,
+		readOrigins:    newReadOrigins(o.Origins, o.Credentials),
+		writeOrigins:   newWriteOrigins(o.Origins, o.PublicURL),
 	}
 	h.reads = &readHandler{
-		auth: auth, elsewhere: h.forward, reader: o.Reader, present: o.Present, locator: locator, pages: pages, pageBytes: o.PageBytes,
-		cachings: cachings, advisor: advisor, ids: ids, liveSlots: fair.New(int64(o.LiveReaders)), lowMemory: o.Short,
+		auth:      auth,
+		elsewhere: h.forward,
+		reader:    o.Reader,
+		present:   o.Present,
+		locator:   locator,
+		pages:     pages,
+		pageBytes: o.PageBytes,
+		cachings:  cachings,
+		advisor:   advisor,
+		ids:       ids,
+		liveSlots: fair.New(int64(o.LiveReaders)),
+		lowMemory: o.Short,
 		polls: &longPoller{
-			reader: o.Reader, tails: o.Tails, isTail: o.IsTail, timeout: o.LongPoll,
-			tracker: tracker, pages: pages, cachings: cachings, cursors: cursors,
+			reader:   o.Reader,
+			tails:    o.Tails,
+			isTail:   o.IsTail,
+			timeout:  o.LongPoll,
+			tracker:  tracker,
+			pages:    pages,
+			cachings: cachings,
+			cursors:  cursors,
 		},
 		sse: &sseHandler{
-			tracker: tracker, reader: o.Reader, tails: o.Tails, conns: conns, heartbeat: o.Heartbeat, pages: pages,
-			responses: responses, buffers: buffers, frames: newFrameEncoders(cursors), cachings: cachings, cursors: cursors,
+			tracker:   tracker,
+			reader:    o.Reader,
+			tails:     o.Tails,
+			conns:     conns,
+			heartbeat: o.Heartbeat,
+			pages:     pages,
+			responses: responses,
+			buffers:   buffers,
+			frames:    newFrameEncoders(cursors),
+			cachings:  cachings,
+			cursors:   cursors,
 		},
 	}
 	h.appends = &appender{
-		auth: auth, writer: o.Writer, present: o.Present, bodies: bodies, locator: locator, ids: ids, errs: errs, lookupWait: o.BodyWait,
-		settings: settings,
+		auth:       auth,
+		writer:     o.Writer,
+		present:    o.Present,
+		bodies:     bodies,
+		locator:    locator,
+		ids:        ids,
+		errs:       errs,
+		lookupWait: o.BodyWait,
+		settings:   settings,
 	}
 	h.creates = &creator{
-		auth: auth, writer: o.Writer, present: o.Present, settings: settings, bodies: bodies, ids: ids, public: public, errs: errs,
+		auth:      auth,
+		writer:    o.Writer,
+		present:   o.Present,
+		settings:  settings,
+		bodies:    bodies,
+		ids:       ids,
+		public:    public,
+		errs:      errs,
 		misplaced: newMisplacedWarner(o.Logger),
 	}
 	h.deletes = &deleter{writer: o.Writer, errs: errs}
 	h.buckets = &bucketHandler{auth: auth, buckets: o.Buckets, writer: o.Writer, bodies: bodies, lists: lists, public: public}
 	h.lists = &streamLister{auth: auth, buckets: o.Buckets, present: o.Present, lists: lists, ids: ids}
 	h.follows = &followHandler{
-		auth: auth, server: newFollowServer(&o), buckets: o.Buckets, events: eventResponder{tracker, conns}, bodies: bodies, pages: pages, responses: responses,
-		slots: fair.New(int64(o.Followers)), listChecks: fair.New(int64(max(1, runtime.GOMAXPROCS(0)/2))),
+		auth:       auth,
+		server:     newFollowServer(&o),
+		buckets:    o.Buckets,
+		events:     eventResponder{tracker, conns},
+		bodies:     bodies,
+		pages:      pages,
+		responses:  responses,
+		slots:      fair.New(int64(o.Followers)),
+		listChecks: fair.New(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 	}
 	h.awareness = &awarenessHandler{auth: auth, hub: o.Awareness, bodies: bodies, public: public, errs: errs, reads: &awarenessReader{
 		hub: o.Awareness, admitLive: h.reads.admitLive, events: h.follows.events, responses: responses, cursors: cursors,
@@ -113,11 +164,25 @@ func New(opts Options) *Handler {
 	attributes := &attributeHandler{auth: auth, writer: o.Writer, present: o.Present, bodies: bodies}
 	retention := &retentionHandler{auth: auth, writer: o.Writer, present: o.Present, locator: locator}
 	h.snapshots = &snapshotHandler{
-		auth: auth, writer: o.Writer, present: o.Present, locator: locator, bodies: bodies, pages: pages, public: public, cachings: cachings,
+		auth:     auth,
+		writer:   o.Writer,
+		present:  o.Present,
+		locator:  locator,
+		bodies:   bodies,
+		pages:    pages,
+		public:   public,
+		cachings: cachings,
 	}
 	bootstraps := &bootstrapHandler{
-		auth: auth, present: o.Present, responses: responses, pieceBytes: o.PieceBytes, uncompressed: o.Uncompressed,
-		buffers: buffers, advisor: advisor, ids: ids, errs: errs,
+		auth:         auth,
+		present:      o.Present,
+		responses:    responses,
+		pieceBytes:   o.PieceBytes,
+		uncompressed: o.Uncompressed,
+		buffers:      buffers,
+		advisor:      advisor,
+		ids:          ids,
+		errs:         errs,
 	}
 	h.parts = map[string]func(http.ResponseWriter, *http.Request, target) error{
 		partBatch:       h.appends.appendBatch,

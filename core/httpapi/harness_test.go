@@ -70,7 +70,14 @@ func serveVersion(t *testing.T, version int, change func(*Options)) *server {
 
 func newHandler(st *httpapitest.Store, change func(*Options)) *Handler {
 	opts := Options{
-		Access: access.AllowAll{}, Writer: st, Reader: st, Records: st, Tails: st, Buckets: st.Buckets(), Changes: st.Feed, LongPoll: forever,
+		Access:   access.AllowAll{},
+		Writer:   st,
+		Reader:   st,
+		Records:  st,
+		Tails:    st,
+		Buckets:  st.Buckets(),
+		Changes:  st.Feed,
+		LongPoll: forever,
 	}
 	if change != nil {
 		change(&opts)

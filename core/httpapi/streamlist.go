@@ -108,8 +108,15 @@ func (h *streamLister) entryOf(i *stream.Info) streamDocument {
 
 func describeStream(i *stream.Info) streamDocument {
 	d := streamDocument{
-		Stream: i.Name.Path(), Status: "Open", ContentType: i.ContentType, Tail: i.Tail, Next: i.At(i.Tail).String(),
-		Size: i.Tail - max(i.Base, i.First), Created: i.Created, Written: i.Touched, Expires: i.Expiry.ExpiresAt,
+		Stream:      i.Name.Path(),
+		Status:      "Open",
+		ContentType: i.ContentType,
+		Tail:        i.Tail,
+		Next:        i.At(i.Tail).String(),
+		Size:        i.Tail - max(i.Base, i.First),
+		Created:     i.Created,
+		Written:     i.Touched,
+		Expires:     i.Expiry.ExpiresAt,
 	}
 	if i.Closed {
 		d.Status = "Closed"

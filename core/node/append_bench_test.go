@@ -19,7 +19,11 @@ func BenchmarkAppend(b *testing.B) {
 	run := func(b *testing.B, send func(*Node, []*store.Append)) {
 		disk := faultfs.New()
 		n, err := Open(b.Context(), Options{
-			FS: disk, Objects: objectsOn(disk, Memory), Dir: "data", Engine: Memory, Groups: 1,
+			FS:         disk,
+			Objects:    objectsOn(disk, Memory),
+			Dir:        "data",
+			Engine:     Memory,
+			Groups:     1,
 			Watermarks: cold.Watermarks{Flush: 64 << 20, Evict: 128 << 20, Reject: 256 << 20},
 		})
 		if err != nil {

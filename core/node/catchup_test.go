@@ -66,8 +66,14 @@ func (w *stopwatch) Write(p []byte) (int, error) {
 // handlerOf returns the API of a node that reads with r.
 func handlerOf(n *Node, r *reader) *httpapi.Handler {
 	return httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: n, Reader: r, Records: r, Buckets: n.Buckets(), Settings: n.BucketPolicy(),
-		Tails: feed.NewHub(feed.Options{}), Changes: feed.New(feed.Options{}),
+		Access:   access.AllowAll{},
+		Writer:   n,
+		Reader:   r,
+		Records:  r,
+		Buckets:  n.Buckets(),
+		Settings: n.BucketPolicy(),
+		Tails:    feed.NewHub(feed.Options{}),
+		Changes:  feed.New(feed.Options{}),
 	})
 }
 

@@ -30,9 +30,18 @@ var smallWatermarks = cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 
 // groups are compacted within a short test.
 func small(t *testing.T, fs *faultfs.FS, engine Engine) Options {
 	return Options{
-		FS: fs, Dir: "data", Engine: engine, Groups: 4, Shards: 2, Objects: objectsOn(fs, engine),
-		SegmentBytes: 64 << 10, JournalBytes: 256 << 10, Watermarks: smallWatermarks, PieceBytes: 3000, CacheStreams: 3,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:           fs,
+		Dir:          "data",
+		Engine:       engine,
+		Groups:       4,
+		Shards:       2,
+		Objects:      objectsOn(fs, engine),
+		SegmentBytes: 64 << 10,
+		JournalBytes: 256 << 10,
+		Watermarks:   smallWatermarks,
+		PieceBytes:   3000,
+		CacheStreams: 3,
+		OnFatal:      func(err error) { t.Errorf("fatal: %v", err) },
 	}
 }
 

@@ -36,7 +36,12 @@ func (h *history) transport(n *Node) http.RoundTripper {
 	defer h.mu.Unlock()
 	if h.handlers[n] == nil {
 		h.handlers[n] = httpapi.New(httpapi.Options{
-			Access: access.AllowAll{}, Writer: n, Reader: n, Records: n, Buckets: n.Buckets(), Tails: feed.NewHub(feed.Options{}),
+			Access:  access.AllowAll{},
+			Writer:  n,
+			Reader:  n,
+			Records: n,
+			Buckets: n.Buckets(),
+			Tails:   feed.NewHub(feed.Options{}),
 		})
 	}
 	return inProcess{h.handlers[n]}

@@ -218,9 +218,16 @@ func (h *Host) prepare(id uint32) (_ *opening, err error) {
 	}
 	g.Log, g.Snapshots.Pacer = h.journal.logs.Log(id), h.o.Pacer
 	r.raft = raftgroup.Options{
-		Logs: g.Log, Stable: g.Log, Pace: g.Log.AwaitSync, Ticker: h.ticker, Reserve: func(int) error { return h.journal.reserve(g) },
-		Snapshots: raftgroup.NewSnapshots(g.Snapshots), FirstCommand: r.cold.recordSpan,
-		Cache: h.indexer.cache, Memory: h.memory, Repair: h.repairSources(id),
+		Logs:         g.Log,
+		Stable:       g.Log,
+		Pace:         g.Log.AwaitSync,
+		Ticker:       h.ticker,
+		Reserve:      func(int) error { return h.journal.reserve(g) },
+		Snapshots:    raftgroup.NewSnapshots(g.Snapshots),
+		FirstCommand: r.cold.recordSpan,
+		Cache:        h.indexer.cache,
+		Memory:       h.memory,
+		Repair:       h.repairSources(id),
 	}
 	return r, nil
 }

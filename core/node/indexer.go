@@ -77,8 +77,13 @@ type indexer struct {
 // open prepares the index. It does not touch the disk.
 func (x *indexer) open(o *Options, memory ceiling, urgency func() float64) {
 	x.tables = index.New(index.Options{
-		FS: o.FS, Dir: datadir.IndexPath(o.Dir), MaxOpen: maxOpenTables, CacheBytes: o.Budgets.Indexes, Pacer: o.Pacer, Urgency: urgency,
-		Released: func() { x.cache.Wake() },
+		FS:         o.FS,
+		Dir:        datadir.IndexPath(o.Dir),
+		MaxOpen:    maxOpenTables,
+		CacheBytes: o.Budgets.Indexes,
+		Pacer:      o.Pacer,
+		Urgency:    urgency,
+		Released:   func() { x.cache.Wake() },
 		Failed: func(error) {
 			x.damaged.Store(true)
 			x.cache.Wake()

@@ -64,10 +64,18 @@ func (j *journals) open(o *Options, memory ceiling, phase float64) (err error) {
 		j.compactors = append(j.compactors, c)
 	}
 	j.logs, err = raftlog.Open(journal.Options{
-		FS: o.FS, Dir: datadir.JournalPath(o.Dir), Shards: o.Shards, Pacer: o.Pacer, Phase: phase,
-		SegmentBytes: o.SegmentBytes, KeepFree: j.largestSnapshot, Headroom: func() int64 { return largestIndex(j.groups) },
-		Fits:    func(segment, records int64) error { return memory.fits(segment + records*raftlog.EntryMemory) },
-		OnFatal: o.OnFatal, OnSync: o.OnSync, OnSegment: func() {
+		FS:           o.FS,
+		Dir:          datadir.JournalPath(o.Dir),
+		Shards:       o.Shards,
+		Pacer:        o.Pacer,
+		Phase:        phase,
+		SegmentBytes: o.SegmentBytes,
+		KeepFree:     j.largestSnapshot,
+		Headroom:     func() int64 { return largestIndex(j.groups) },
+		Fits:         func(segment, records int64) error { return memory.fits(segment + records*raftlog.EntryMemory) },
+		OnFatal:      o.OnFatal,
+		OnSync:       o.OnSync,
+		OnSegment: func() {
 			j.compact()
 			j.changed()
 		},

@@ -18,7 +18,11 @@ const listedPage = 1000
 func withStreams(tb testing.TB, count int, name func(n *Node, i int) stream.Name) (n *Node, all []stream.Name) {
 	disk := faultfs.New()
 	n, err := Open(tb.Context(), Options{
-		FS: disk, Objects: objectsOn(disk, Memory), Dir: "data", Engine: Memory, Groups: 32,
+		FS:         disk,
+		Objects:    objectsOn(disk, Memory),
+		Dir:        "data",
+		Engine:     Memory,
+		Groups:     32,
 		Watermarks: cold.Watermarks{Flush: 1 << 20, Evict: 2 << 20, Reject: 4 << 20},
 	})
 	if err != nil {

@@ -114,7 +114,15 @@ func claimStandalone(o *Options, seeding bool) (*datadir.Directory, error) {
 		return o.Directory, nil
 	}
 	id := cmp.Or(o.NodeID, DefaultNodeID)
-	d, err := Claim(datadir.Options{FS: o.FS, Dir: o.Dir, NodeID: id, Engine: o.Engine, Groups: o.Groups, Logger: o.Logger, Seeding: seeding})
+	d, err := Claim(datadir.Options{
+		FS:      o.FS,
+		Dir:     o.Dir,
+		NodeID:  id,
+		Engine:  o.Engine,
+		Groups:  o.Groups,
+		Logger:  o.Logger,
+		Seeding: seeding,
+	})
 	if err != nil || d.Formed() {
 		return d, err
 	}
@@ -234,19 +242,36 @@ func (n *Node) wireStreams(slots *routing.Table) {
 	n.store.objectBytes = func(group uint32) int { return int(min(o.Budgets.Object, n.memory.limit(group).Object)) }
 	n.reader = &reader{groups: n.groups, proposer: n.proposer, objects: n.store.reader, pieceBytes: o.PieceBytes, copyPages: o.Budgets.CopyPages}
 	n.forks = fork.NewDriver(fork.Options{
-		Groups: n.groups, Proposer: n.proposer, Streams: n.reader, Memory: n.memory, Logger: o.Logger,
-		AwaitCheckpoint: n.store.awaitCheckpoint, Collect: n.store.flusher.Kick,
-		Activated: func(e stream.Expiry) { n.expiry.schedule(e, n.proposer.now()) },
+		Groups:          n.groups,
+		Proposer:        n.proposer,
+		Streams:         n.reader,
+		Memory:          n.memory,
+		Logger:          o.Logger,
+		AwaitCheckpoint: n.store.awaitCheckpoint,
+		Collect:         n.store.flusher.Kick,
+		Activated:       func(e stream.Expiry) { n.expiry.schedule(e, n.proposer.now()) },
 	})
 	n.expiry = &expiry{
-		groups: n.groups, proposer: n.proposer, journal: n.journal, removed: n.forks.Removed, grace: o.ExpiryGrace,
-		now: o.Now, log: o.Logger, kick: make(chan struct{}, 1),
-		clock: clockWatch{log: o.Logger, began: time.Now(), skewed: make(map[string]bool)},
+		groups:   n.groups,
+		proposer: n.proposer,
+		journal:  n.journal,
+		removed:  n.forks.Removed,
+		grace:    o.ExpiryGrace,
+		now:      o.Now,
+		log:      o.Logger,
+		kick:     make(chan struct{}, 1),
+		clock:    clockWatch{log: o.Logger, began: time.Now(), skewed: make(map[string]bool)},
 	}
 	admitter := &admitter{proposer: n.proposer, memory: n.memory, expiry: n.expiry}
 	n.writer = &writer{
-		groups: n.groups, proposer: n.proposer, admitter: admitter, memory: n.memory, reader: n.reader, forks: n.forks,
-		resolver: fork.Resolver{Streams: n.reader, Memory: n.memory, Clustered: o.Cluster != nil}, maxProducers: o.MaxProducers,
+		groups:       n.groups,
+		proposer:     n.proposer,
+		admitter:     admitter,
+		memory:       n.memory,
+		reader:       n.reader,
+		forks:        n.forks,
+		resolver:     fork.Resolver{Streams: n.reader, Memory: n.memory, Clustered: o.Cluster != nil},
+		maxProducers: o.MaxProducers,
 	}
 	n.Appender = &appender{groups: n.groups, admitter: admitter, writer: n.writer}
 	n.responder = &responder{
@@ -274,13 +299,26 @@ func (n *Node) wireBuckets() {
 		n.buckets = local
 	}
 	n.folder = buckets.NewFolder(buckets.FolderOptions{
-		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Streams: n.reader, Memory: n.memory, Pacer: o.Pacer,
-		MaxBytes: int(o.Budgets.Fold), Outdated: n.store.outdated, Logger: o.Logger,
+		Groups:   n.groups,
+		Proposer: n.proposer,
+		Policy:   n.policy,
+		Streams:  n.reader,
+		Memory:   n.memory,
+		Pacer:    o.Pacer,
+		MaxBytes: int(o.Budgets.Fold),
+		Outdated: n.store.outdated,
+		Logger:   o.Logger,
 	})
 	n.store.Audit.Lost = n.folder.SetLost
 	n.retention = buckets.Retention{
-		Groups: n.groups, Proposer: n.proposer, Policy: n.policy, Folder: n.folder, Trim: n.writer.trim,
-		Outdated: n.store.outdated, Pacer: o.Pacer, Logger: o.Logger,
+		Groups:   n.groups,
+		Proposer: n.proposer,
+		Policy:   n.policy,
+		Folder:   n.folder,
+		Trim:     n.writer.trim,
+		Outdated: n.store.outdated,
+		Pacer:    o.Pacer,
+		Logger:   o.Logger,
 	}
 	n.proposer.policy, n.writer.buckets, n.store.Heartbeat.Buckets = n.policy, n.buckets, n.policy.Reading
 	n.writer.resolver.Settings = n.policy
@@ -290,16 +328,37 @@ func (n *Node) wireBuckets() {
 func (n *Node) wireHost(id datadir.NodeIdentity, slots *routing.Table) {
 	o := &n.options
 	events := &notifier{
-		o: o, groups: n.groups, flusher: n.store.flusher, forks: n.forks, expiry: n.expiry, folder: n.folder,
-		saver: &bucketSaver{store: n.store, kick: make(chan struct{}, 1)}, rerouted: dirty.NewSet[uint32](),
+		o:        o,
+		groups:   n.groups,
+		flusher:  n.store.flusher,
+		forks:    n.forks,
+		expiry:   n.expiry,
+		folder:   n.folder,
+		saver:    &bucketSaver{store: n.store, kick: make(chan struct{}, 1)},
+		rerouted: dirty.NewSet[uint32](),
 	}
 	n.host = &Host{
-		o: o, directory: n.directory, id: id, groups: n.groups, slots: slots, journal: n.journal, store: n.store,
-		proposer: n.proposer, indexer: n.indexer, notifier: events, workers: &n.workers, counts: &n.counts, memory: n.ceiling().replayMemory(),
+		o:         o,
+		directory: n.directory,
+		id:        id,
+		groups:    n.groups,
+		slots:     slots,
+		journal:   n.journal,
+		store:     n.store,
+		proposer:  n.proposer,
+		indexer:   n.indexer,
+		notifier:  events,
+		workers:   &n.workers,
+		counts:    &n.counts,
+		memory:    n.ceiling().replayMemory(),
 	}
 	n.splitter = routing.NewSplitter(routing.SplitterOptions{
-		Table: slots, Record: n.ClusterMetadata(routing.RecordKey), Host: splitHost{n.host},
-		Published: n.store.published, Rerouted: events.rerouted.Mark, Logger: o.Logger,
+		Table:     slots,
+		Record:    n.ClusterMetadata(routing.RecordKey),
+		Host:      splitHost{n.host},
+		Published: n.store.published,
+		Rerouted:  events.rerouted.Mark,
+		Logger:    o.Logger,
 	})
 	n.host.splitter = n.splitter
 	n.standby = &Standby{groups: n.groups, underPressure: n.journal.mayRefuse, rerouted: events.rerouted.Mark}

@@ -88,11 +88,21 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 		FeatureVersion: s.groups.FeatureVersion,
 	}
 	flushing := cold.Options{
-		Store: objects, Reader: s.reader, Budget: s.budget, Logger: o.Logger, Pacer: o.Pacer, Compress: s.compression(o),
-		Compact: &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil}, Trace: s.traceFlush, EraseWithin: o.EraseWithin,
-		ScrubDigests: s.scrubDigests, Movable: func(group uint32) int { return s.movable(group) },
-		CompactedBytes: func(group uint32) int { return s.objectBytes(group) }, Violations: o.Violations, Now: o.Now,
-		AskChild: s.askChild,
+		Store:          objects,
+		Reader:         s.reader,
+		Budget:         s.budget,
+		Logger:         o.Logger,
+		Pacer:          o.Pacer,
+		Compress:       s.compression(o),
+		Compact:        &cold.Compaction{Interval: o.CheckpointEvery, Shared: o.Cluster != nil},
+		Trace:          s.traceFlush,
+		EraseWithin:    o.EraseWithin,
+		ScrubDigests:   s.scrubDigests,
+		Movable:        func(group uint32) int { return s.movable(group) },
+		CompactedBytes: func(group uint32) int { return s.objectBytes(group) },
+		Violations:     o.Violations,
+		Now:            o.Now,
+		AskChild:       s.askChild,
 	}
 	if roots, ok := objects.(objstore.Conditional); ok && o.CheckpointEvery != 0 {
 		s.useManifest(o, roots, fenced)
@@ -108,8 +118,14 @@ func (s *objectStore) open(o *Options, identity fence.Record, fenced fence.Optio
 	}
 	s.AllGroups = s
 	s.Repair = leader.Options{
-		Flusher: s.flusher, Objects: objects, Groups: s.Count, Identity: s.Identity.Read, Origin: s.origin, Heartbeats: true, Log: o.Logger,
-		Damage: s.Damage,
+		Flusher:    s.flusher,
+		Objects:    objects,
+		Groups:     s.Count,
+		Identity:   s.Identity.Read,
+		Origin:     s.origin,
+		Heartbeats: true,
+		Log:        o.Logger,
+		Damage:     s.Damage,
 	}
 	return nil
 }

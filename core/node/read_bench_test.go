@@ -15,7 +15,11 @@ func BenchmarkRead(b *testing.B) {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			disk := faultfs.New()
 			n, err := Open(b.Context(), Options{
-				FS: disk, Objects: objectsOn(disk, Memory), Dir: "data", Engine: Memory, Groups: 1,
+				FS:         disk,
+				Objects:    objectsOn(disk, Memory),
+				Dir:        "data",
+				Engine:     Memory,
+				Groups:     1,
 				Watermarks: cold.Watermarks{Flush: 1 << 20, Evict: 2 << 20, Reject: 4 << 20},
 			})
 			if err != nil {

@@ -70,9 +70,19 @@ func (s *Scrubber) begin() *scrubProgress {
 // NewScrubber returns the scrubber of an open node, which must not be an edge. A node has at most one.
 func NewScrubber(n *Node) *Scrubber {
 	return &Scrubber{
-		groups: n.groups, host: n.host, proposer: n.proposer, flusher: n.store.flusher, indexer: n.indexer, logs: n.journal.logs, directory: n.directory,
-		pacer: n.options.Pacer, free: n.options.FreeRemoved, every: scrubEvery - time.Duration(n.phase()*float64(scrubLead)),
-		now: n.options.Now, log: n.options.Logger, turn: make(chan struct{}, 1),
+		groups:    n.groups,
+		host:      n.host,
+		proposer:  n.proposer,
+		flusher:   n.store.flusher,
+		indexer:   n.indexer,
+		logs:      n.journal.logs,
+		directory: n.directory,
+		pacer:     n.options.Pacer,
+		free:      n.options.FreeRemoved,
+		every:     scrubEvery - time.Duration(n.phase()*float64(scrubLead)),
+		now:       n.options.Now,
+		log:       n.options.Logger,
+		turn:      make(chan struct{}, 1),
 	}
 }
 

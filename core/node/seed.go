@@ -74,7 +74,11 @@ func (n *Node) install(ctx context.Context, groups []*stream.Machine) error {
 // setTerms sets the current term of the groups of a closed node.
 func setTerms(o *Options, groups int, term uint64) error {
 	logs, err := raftlog.Open(journal.Options{
-		FS: o.FS, Dir: datadir.JournalPath(o.Dir), Shards: o.Shards, SegmentBytes: o.SegmentBytes, OnFatal: o.OnFatal,
+		FS:           o.FS,
+		Dir:          datadir.JournalPath(o.Dir),
+		Shards:       o.Shards,
+		SegmentBytes: o.SegmentBytes,
+		OnFatal:      o.OnFatal,
 	})
 	if err != nil {
 		return err

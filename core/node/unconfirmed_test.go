@@ -122,8 +122,14 @@ func overHTTP(t *testing.T, n *Node, method, url string, body []byte, headers ..
 	}
 	w := httptest.NewRecorder()
 	h := httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: n, Reader: n, Records: n, Buckets: n.Buckets(), Tails: feed.NewHub(feed.Options{}),
-		Settings: n.BucketPolicy(), PageBytes: 4096,
+		Access:    access.AllowAll{},
+		Writer:    n,
+		Reader:    n,
+		Records:   n,
+		Buckets:   n.Buckets(),
+		Tails:     feed.NewHub(feed.Options{}),
+		Settings:  n.BucketPolicy(),
+		PageBytes: 4096,
 	})
 	h.ServeHTTP(w, r)
 	if err := h.Drain(ctx); err != nil {

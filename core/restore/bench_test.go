@@ -77,10 +77,15 @@ func onDisk(b *testing.B) (shared, node.Options) {
 	succeed(b, err)
 	b.Cleanup(dir.Close)
 	return shared{dir}, node.Options{
-		FS: vfs.OS{}, Dir: b.TempDir(), Engine: node.RaftWAL, Groups: 4, Shards: 1, CheckpointEvery: time.Hour,
-		Watermarks: cold.Watermarks{Flush: 8 << 20, Evict: 16 << 20, Reject: 1 << 30},
-		Objects:    func() (node.Objects, error) { return shared{dir}, nil },
-		OnFatal:    func(err error) { b.Error(err) },
+		FS:              vfs.OS{},
+		Dir:             b.TempDir(),
+		Engine:          node.RaftWAL,
+		Groups:          4,
+		Shards:          1,
+		CheckpointEvery: time.Hour,
+		Watermarks:      cold.Watermarks{Flush: 8 << 20, Evict: 16 << 20, Reject: 1 << 30},
+		Objects:         func() (node.Objects, error) { return shared{dir}, nil },
+		OnFatal:         func(err error) { b.Error(err) },
 	}
 }
 

@@ -36,10 +36,16 @@ func newShared(t *testing.T) shared {
 
 func (s shared) options(t *testing.T, disk *faultfs.FS) node.Options {
 	return node.Options{
-		FS: disk, Dir: "data", Engine: node.RaftWAL, Groups: 3, Shards: 1, SegmentBytes: 64 << 10,
-		Watermarks: cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 4 << 20},
-		Objects:    func() (node.Objects, error) { return s, nil }, CheckpointEvery: 10 * time.Second,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              disk,
+		Dir:             "data",
+		Engine:          node.RaftWAL,
+		Groups:          3,
+		Shards:          1,
+		SegmentBytes:    64 << 10,
+		Watermarks:      cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 4 << 20},
+		Objects:         func() (node.Objects, error) { return s, nil },
+		CheckpointEvery: 10 * time.Second,
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	}
 }
 

@@ -75,8 +75,12 @@ func TestASplitWaitsForTheDisksAndThenForTheObjectStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := NewSplitter(SplitterOptions{
-		Table: table, Record: host, Host: host, Logger: slog.New(slog.DiscardHandler),
-		Published: func(context.Context, uint32) bool { return host.published }, Rerouted: func(uint32) {},
+		Table:     table,
+		Record:    host,
+		Host:      host,
+		Logger:    slog.New(slog.DiscardHandler),
+		Published: func(context.Context, uint32) bool { return host.published },
+		Rerouted:  func(uint32) {},
 	})
 	for range 2 {
 		if child, err := s.Split(t.Context(), 0, false); child != 1 || err != nil {
@@ -176,7 +180,11 @@ func TestAChildOpensWhileAnotherSplitWaitsForTheObjectStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := NewSplitter(SplitterOptions{
-			Table: table, Record: host, Host: host, Logger: slog.New(slog.DiscardHandler), Rerouted: func(uint32) {},
+			Table:    table,
+			Record:   host,
+			Host:     host,
+			Logger:   slog.New(slog.DiscardHandler),
+			Rerouted: func(uint32) {},
 			Published: func(ctx context.Context, _ uint32) bool {
 				<-ctx.Done()
 				return false

@@ -126,8 +126,14 @@ func (m *Machine) setFold(s *state, c *Command) {
 	m.dropFold(s)
 	m.lastStream += MaxGroups
 	content := &state{
-		generation: m.generation, name: s.name.Fold(), id: m.lastStream, media: s.media, closed: true,
-		created: c.Now, touched: c.Now, expiry: Forever(),
+		generation: m.generation,
+		name:       s.name.Fold(),
+		id:         m.lastStream,
+		media:      s.media,
+		closed:     true,
+		created:    c.Now,
+		touched:    c.Now,
+		expiry:     Forever(),
 	}
 	m.add(content)
 	data, before := c.foldContent(), content.hot.Size()

@@ -118,9 +118,18 @@ func (m *Machine) copyOf(s *state) (*state, error) {
 	m.lastStream += MaxGroups
 	start := s.inheritedStart()
 	dst := &state{
-		generation: m.generation, name: s.name.forkCopy(), id: m.lastStream, media: s.media, closed: true,
-		counted: s.counted, tail: start.Position, records: start.Records, created: m.now, touched: m.now, expiry: Forever(),
-		extra: &extraFields{refs: []string{s.fork.detachedRef()}, first: start, start: start},
+		generation: m.generation,
+		name:       s.name.forkCopy(),
+		id:         m.lastStream,
+		media:      s.media,
+		closed:     true,
+		counted:    s.counted,
+		tail:       start.Position,
+		records:    start.Records,
+		created:    m.now,
+		touched:    m.now,
+		expiry:     Forever(),
+		extra:      &extraFields{refs: []string{s.fork.detachedRef()}, first: start, start: start},
 	}
 	dst.hot.Reset(dst.tail)
 	m.add(dst)

@@ -261,8 +261,18 @@ const (
 )
 
 func (d *Decoder) info() *Info {
-	i := &Info{Name: Name(d.string()), ID: d.Uvarint(), ContentType: d.string(), JSON: d.bool(), Closed: d.bool(),
-		Base: d.Uvarint(), Tail: d.Uvarint(), Created: d.Varint(), Expiry: d.expiry(), History: d.offsetHistory()}
+	i := &Info{
+		Name:        Name(d.string()),
+		ID:          d.Uvarint(),
+		ContentType: d.string(),
+		JSON:        d.bool(),
+		Closed:      d.bool(),
+		Base:        d.Uvarint(),
+		Tail:        d.Uvarint(),
+		Created:     d.Varint(),
+		Expiry:      d.expiry(),
+		History:     d.offsetHistory(),
+	}
 	flags := d.byte()
 	if flags&infoFork != 0 {
 		i.Fork = d.fork()

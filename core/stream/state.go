@@ -167,11 +167,24 @@ func (s *state) infoPointer() *Info {
 func (s *state) info() Info {
 	extra := s.readExtra()
 	return Info{
-		Name: s.name, ID: s.id, ContentType: s.media.contentType, JSON: s.media.json,
-		Base: s.base(), Tail: s.tail, Closed: s.closed, Created: s.created,
-		Expiry: s.expiry, History: s.history, Fork: s.fork,
-		Counted: s.counted, Records: s.records, Digest: s.digest,
-		First: extra.first.Position, FirstRecord: extra.first.Records, Snapshot: extra.snapshot, Fold: extra.fold,
+		Name:           s.name,
+		ID:             s.id,
+		ContentType:    s.media.contentType,
+		JSON:           s.media.json,
+		Base:           s.base(),
+		Tail:           s.tail,
+		Closed:         s.closed,
+		Created:        s.created,
+		Expiry:         s.expiry,
+		History:        s.history,
+		Fork:           s.fork,
+		Counted:        s.counted,
+		Records:        s.records,
+		Digest:         s.digest,
+		First:          extra.first.Position,
+		FirstRecord:    extra.first.Records,
+		Snapshot:       extra.snapshot,
+		Fold:           extra.fold,
 		StoredIdentity: extra.identity,
 	}
 }

@@ -338,8 +338,14 @@ func appendFork(dst []byte, f *Fork) []byte {
 
 func (d *Decoder) fork() *Fork {
 	return &Fork{
-		Source: Name(d.string()), SourceID: d.Uvarint(), At: d.Uvarint(), Depth: d.Uvarint(),
-		Requested: d.offset(), Sub: d.Uvarint(), Inherits: d.bool(), Ref: d.string(),
+		Source:    Name(d.string()),
+		SourceID:  d.Uvarint(),
+		At:        d.Uvarint(),
+		Depth:     d.Uvarint(),
+		Requested: d.offset(),
+		Sub:       d.Uvarint(),
+		Inherits:  d.bool(),
+		Ref:       d.string(),
 	}
 }
 

@@ -46,8 +46,14 @@ func newSender(s *client.Stream, contentType, producer string, epoch uint64, war
 		producer = "ursula-" + rand.Text()
 	}
 	return &sender{
-		stream: s, contentType: contentType, json: client.IsJSON(contentType),
-		producer: producer, epoch: epoch, resumable: resumable, warn: warn, limit: batchBytes,
+		stream:      s,
+		contentType: contentType,
+		json:        client.IsJSON(contentType),
+		producer:    producer,
+		epoch:       epoch,
+		resumable:   resumable,
+		warn:        warn,
+		limit:       batchBytes,
 	}
 }
 

@@ -74,8 +74,15 @@ func (a *aligner) attach(ctx context.Context) (*cursor, error) {
 	first := point{source.firstAt, source.first, start}
 	m.span, a.from.start = span{from: first, to: first}, source.firstAt
 	return &cursor{
-		task: a.task, dest: a.dest, mirror: m, point: first, positions: newPositionMap(first),
-		fingerprint: source.fingerprint(), history: target.historyInfo(), passedTrim: passesTrim, late: late,
+		task:        a.task,
+		dest:        a.dest,
+		mirror:      m,
+		point:       first,
+		positions:   newPositionMap(first),
+		fingerprint: source.fingerprint(),
+		history:     target.historyInfo(),
+		passedTrim:  passesTrim,
+		late:        late,
 	}, nil
 }
 

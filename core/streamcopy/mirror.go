@@ -55,9 +55,21 @@ type mirror struct {
 func newMirror(t *task, o *origin, source, target head) *mirror {
 	target.Header = nil // mirrors of idle streams stay in memory
 	return &mirror{
-		task: t, target: target, batcher: newBatcher(target), origin: o, source: source.incarnation, birth: birthOf(t.from.created), writes: extends,
-		position: target.first, at: target.firstAt, verified: target.firstPoint(), written: newDigest(), read: newDigest(),
-		positions: newPositionMap(target.firstPoint()), firstState: math.MaxInt64, ownFrom: math.MaxInt64,
+		task:       t,
+		target:     target,
+		batcher:    newBatcher(target),
+		origin:     o,
+		source:     source.incarnation,
+		birth:      birthOf(t.from.created),
+		writes:     extends,
+		position:   target.first,
+		at:         target.firstAt,
+		verified:   target.firstPoint(),
+		written:    newDigest(),
+		read:       newDigest(),
+		positions:  newPositionMap(target.firstPoint()),
+		firstState: math.MaxInt64,
+		ownFrom:    math.MaxInt64,
 	}
 }
 

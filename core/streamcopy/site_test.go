@@ -74,8 +74,15 @@ func (s *site) use(store *httpapitest.Store) {
 	s.store = store
 	s.store.Now = func() time.Time { return time.Unix(1_800_000_000, s.elapsed.Load()) }
 	s.handler = httpapi.New(httpapi.Options{
-		Access: s, Writer: nodeWriter{s.store}, Reader: configured.NewFolds(s.store), Records: s.store, Tails: s.store, Buckets: s.store.Buckets(), Changes: s.store.Feed,
-		MaxBody: s.maxBody, Settings: s,
+		Access:   s,
+		Writer:   nodeWriter{s.store},
+		Reader:   configured.NewFolds(s.store),
+		Records:  s.store,
+		Tails:    s.store,
+		Buckets:  s.store.Buckets(),
+		Changes:  s.store.Feed,
+		MaxBody:  s.maxBody,
+		Settings: s,
 	})
 }
 

@@ -60,8 +60,11 @@ func inWorld(t *testing.T, test func(*world)) {
 func (w *world) start() {
 	w.t.Helper()
 	m, err := subscription.Open(w.metadata, w.streams, subscription.Options{
-		Sender: w.endpoint, Feed: w.feed, Limits: w.limits, Log: testLog(w.t),
-		Now: func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) },
+		Sender: w.endpoint,
+		Feed:   w.feed,
+		Limits: w.limits,
+		Log:    testLog(w.t),
+		Now:    func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) },
 		HandOver: func(ctx context.Context, id string) error {
 			if w.handedOver == nil {
 				return errors.New("there is nobody else")

@@ -40,10 +40,16 @@ type site struct {
 func newSite(t testing.TB, disk vfs.FS, dir string, limits subscription.Limits) *site {
 	store, err := dirstore.Open(dirstore.Options{FS: disk, Dir: dir + "/store"})
 	s := &site{t: t, limits: limits, options: node.Options{
-		FS: disk, Dir: dir + "/data", Engine: node.RaftWAL, Groups: 3, Shards: 1, SegmentBytes: 1 << 20,
-		Watermarks: cold.Watermarks{Flush: 4 << 20, Evict: 8 << 20, Reject: 256 << 20},
-		Objects:    func() (node.Objects, error) { return lasting{store}, nil }, CheckpointEvery: 10 * time.Second,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              disk,
+		Dir:             dir + "/data",
+		Engine:          node.RaftWAL,
+		Groups:          3,
+		Shards:          1,
+		SegmentBytes:    1 << 20,
+		Watermarks:      cold.Watermarks{Flush: 4 << 20, Evict: 8 << 20, Reject: 256 << 20},
+		Objects:         func() (node.Objects, error) { return lasting{store}, nil },
+		CheckpointEvery: 10 * time.Second,
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	}}
 	s.check(err)
 	s.open()

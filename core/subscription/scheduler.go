@@ -116,10 +116,21 @@ func newScheduler(st *store, tasks *sync.WaitGroup) *scheduler {
 	deliveries, hints := st.options.Limits.Deliveries, feed.NewQueue(st.options.Limits.Hints)
 	follower := st.options.Feed.Follow(hints)
 	return &scheduler{
-		inbox: st.inbox, metadata: st.metadata, options: st.options, tasks: tasks, reconciler: reconciler{st, follower}, deliverer: deliverer{st},
-		follower: follower, hints: hints, entries: make(map[string]*entry), wakeStreams: make(map[stream.Name]*wakeStream),
-		reconciling: newSlots(workers), handingOver: newSlots(workers),
-		events: newSlots(deliveries), webhooks: newSlots(deliveries), retries: newSlots(deliveries),
+		inbox:       st.inbox,
+		metadata:    st.metadata,
+		options:     st.options,
+		tasks:       tasks,
+		reconciler:  reconciler{st, follower},
+		deliverer:   deliverer{st},
+		follower:    follower,
+		hints:       hints,
+		entries:     make(map[string]*entry),
+		wakeStreams: make(map[stream.Name]*wakeStream),
+		reconciling: newSlots(workers),
+		handingOver: newSlots(workers),
+		events:      newSlots(deliveries),
+		webhooks:    newSlots(deliveries),
+		retries:     newSlots(deliveries),
 	}
 }
 

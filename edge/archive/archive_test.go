@@ -38,10 +38,16 @@ func written(t *testing.T, write func(*node.Node)) objstore.Conditional {
 		t.Fatal(err)
 	}
 	n, err := node.Open(t.Context(), node.Options{
-		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 3, Shards: 1, SegmentBytes: 1 << 20,
-		Watermarks: cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 64 << 20},
-		Objects:    func() (node.Objects, error) { return shared{b}, nil }, CheckpointEvery: 10 * time.Second,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              faultfs.New(),
+		Dir:             "data",
+		Engine:          node.RaftWAL,
+		Groups:          3,
+		Shards:          1,
+		SegmentBytes:    1 << 20,
+		Watermarks:      cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 64 << 20},
+		Objects:         func() (node.Objects, error) { return shared{b}, nil },
+		CheckpointEvery: 10 * time.Second,
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -97,10 +97,15 @@ func (m *missingObjects) Get(ctx context.Context, key string, dst []byte, offset
 func restoredNode(t *testing.T, b objstore.Conditional) *node.Node {
 	t.Helper()
 	o := node.Options{
-		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Shards: 1, SegmentBytes: 1 << 20,
-		Watermarks: cold.Watermarks{Flush: 32 << 20, Evict: 48 << 20, Reject: 64 << 20},
-		Objects:    func() (node.Objects, error) { return shared{b}, nil }, CheckpointEvery: time.Second,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              faultfs.New(),
+		Dir:             "data",
+		Engine:          node.RaftWAL,
+		Shards:          1,
+		SegmentBytes:    1 << 20,
+		Watermarks:      cold.Watermarks{Flush: 32 << 20, Evict: 48 << 20, Reject: 64 << 20},
+		Objects:         func() (node.Objects, error) { return shared{b}, nil },
+		CheckpointEvery: time.Second,
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	}
 	if _, err := restore.Restore(t.Context(), b, restore.Options{Node: o}); err != nil {
 		t.Fatal(err)

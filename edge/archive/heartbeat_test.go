@@ -32,10 +32,16 @@ func living(t *testing.T, checkpoints time.Duration) (*node.Node, *observed.Cond
 	}
 	counted := observed.NewConditional(b, observed.Options{})
 	n, err := node.Open(t.Context(), node.Options{
-		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 3, Shards: 1, SegmentBytes: 1 << 20,
-		Watermarks: cold.Watermarks{Flush: 32 << 20, Evict: 48 << 20, Reject: 64 << 20},
-		Objects:    func() (node.Objects, error) { return shared{counted}, nil }, CheckpointEvery: checkpoints,
-		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              faultfs.New(),
+		Dir:             "data",
+		Engine:          node.RaftWAL,
+		Groups:          3,
+		Shards:          1,
+		SegmentBytes:    1 << 20,
+		Watermarks:      cold.Watermarks{Flush: 32 << 20, Evict: 48 << 20, Reject: 64 << 20},
+		Objects:         func() (node.Objects, error) { return shared{counted}, nil },
+		CheckpointEvery: checkpoints,
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	})
 	if err != nil {
 		t.Fatal(err)

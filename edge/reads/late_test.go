@@ -48,10 +48,16 @@ func TestASlowHeartbeatDoesNotBringBackADeletedStream(t *testing.T) {
 		}
 		b := slowHeartbeat{shared{dir}, make(chan func(), 1), make(chan struct{})}
 		n, err := node.Open(t.Context(), node.Options{
-			FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 1, Shards: 1, SegmentBytes: 1 << 20,
-			Watermarks: cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 64 << 20},
-			Objects:    func() (node.Objects, error) { return b, nil }, CheckpointEvery: time.Minute,
-			OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+			FS:              faultfs.New(),
+			Dir:             "data",
+			Engine:          node.RaftWAL,
+			Groups:          1,
+			Shards:          1,
+			SegmentBytes:    1 << 20,
+			Watermarks:      cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 64 << 20},
+			Objects:         func() (node.Objects, error) { return b, nil },
+			CheckpointEvery: time.Minute,
+			OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -42,10 +42,16 @@ func onDistantEdge(t *testing.T, streams []stream.Command, test func(*testing.T,
 		must(err)
 		e := &distantEdge{t: t, objects: &objstoretest.Distant{Conditional: dir}, reachable: true}
 		e.node, err = node.Open(t.Context(), node.Options{
-			FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 3, Shards: 1, SegmentBytes: 1 << 20,
-			Watermarks: cold.Watermarks{Flush: 32 << 20, Evict: 48 << 20, Reject: 64 << 20},
-			Objects:    func() (node.Objects, error) { return shared{dir}, nil }, CheckpointEvery: 10 * time.Second,
-			OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
+			FS:              faultfs.New(),
+			Dir:             "data",
+			Engine:          node.RaftWAL,
+			Groups:          3,
+			Shards:          1,
+			SegmentBytes:    1 << 20,
+			Watermarks:      cold.Watermarks{Flush: 32 << 20, Evict: 48 << 20, Reject: 64 << 20},
+			Objects:         func() (node.Objects, error) { return shared{dir}, nil },
+			CheckpointEvery: 10 * time.Second,
+			OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 		})
 		must(err)
 		defer e.node.Close()

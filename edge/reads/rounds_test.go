@@ -82,10 +82,17 @@ func (r *rounds) open() (end func()) {
 		Current: func() bool { return !r.cut.Load() },
 	})
 	r.node, err = node.Open(r.t.Context(), node.Options{
-		FS: faultfs.New(), Dir: "data", Engine: node.RaftWAL, Groups: 1, Shards: 1, SegmentBytes: 1 << 20,
-		Watermarks: cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 64 << 20},
-		Objects:    func() (node.Objects, error) { return shared{b}, nil }, CheckpointEvery: 5 * time.Second,
-		OnFatal: func(err error) { r.t.Errorf("fatal: %v", err) }, Publish: r.publish,
+		FS:              faultfs.New(),
+		Dir:             "data",
+		Engine:          node.RaftWAL,
+		Groups:          1,
+		Shards:          1,
+		SegmentBytes:    1 << 20,
+		Watermarks:      cold.Watermarks{Flush: 32 << 10, Evict: 64 << 10, Reject: 64 << 20},
+		Objects:         func() (node.Objects, error) { return shared{b}, nil },
+		CheckpointEvery: 5 * time.Second,
+		OnFatal:         func(err error) { r.t.Errorf("fatal: %v", err) },
+		Publish:         r.publish,
 	})
 	if err != nil {
 		r.t.Fatal(err)

@@ -66,8 +66,13 @@ type Edge struct {
 func New(o Options) (_ *Edge, err error) {
 	e := &Edge{options: o}
 	e.Links, err = transport.New(transport.Options{
-		Identity: e.identity, Dial: o.Dial, Admit: e.admit, TLS: o.TLS, Logger: o.Log,
-		Uncompressed: o.Uncompressed, ShortOfCPU: o.ShortOfCPU,
+		Identity:     e.identity,
+		Dial:         o.Dial,
+		Admit:        e.admit,
+		TLS:          o.TLS,
+		Logger:       o.Log,
+		Uncompressed: o.Uncompressed,
+		ShortOfCPU:   o.ShortOfCPU,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("connect to the cluster: %w", err)
@@ -115,8 +120,10 @@ type Sources struct {
 // Start sets Reads. It calls fail with a SuccessorError when another cluster replaces this one.
 func (e *Edge) Start(from Sources, fail func(error)) error {
 	e.Reads = reads.New(reads.Options{
-		Nodes: from.Nodes, Reachable: func() bool { return e.Reachable() != "" },
-		Current: from.Current, ServeStale: from.Archive.StaleReads == archive.Serve,
+		Nodes:      from.Nodes,
+		Reachable:  func() bool { return e.Reachable() != "" },
+		Current:    from.Current,
+		ServeStale: from.Archive.StaleReads == archive.Serve,
 	})
 	if from.Archive.Roots != nil {
 		e.Go(func(ctx context.Context) { e.openArchive(ctx, from.Archive) })

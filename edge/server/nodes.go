@@ -54,7 +54,9 @@ func newScout(o Options, roots objstore.Conditional) (scout, error) {
 	links, err := transport.New(transport.Options{
 		Identity: func() transport.PeerIdentity { return transport.PeerIdentity{Node: o.ID + "-scout"} },
 		Admit:    func(transport.PeerIdentity, transport.Class) error { return nil },
-		Dial:     o.Dial, TLS: o.TLS, Logger: slog.New(slog.DiscardHandler),
+		Dial:     o.Dial,
+		TLS:      o.TLS,
+		Logger:   slog.New(slog.DiscardHandler),
 	})
 	return scout{nodes{o.ID, links}, roots}, err
 }

@@ -17,7 +17,12 @@ func startJetStream(t *testing.T, maxStore int64) Target {
 func startNATS(t *testing.T, maxStore int64) *server.Server {
 	t.Helper()
 	s, err := server.NewServer(&server.Options{
-		Host: "127.0.0.1", Port: server.RANDOM_PORT, JetStream: true, StoreDir: t.TempDir(), JetStreamMaxStore: maxStore, NoSigs: true,
+		Host:              "127.0.0.1",
+		Port:              server.RANDOM_PORT,
+		JetStream:         true,
+		StoreDir:          t.TempDir(),
+		JetStreamMaxStore: maxStore,
+		NoSigs:            true,
 	})
 	if err != nil {
 		t.Fatal(err)

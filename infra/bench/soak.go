@@ -37,8 +37,16 @@ func (s Soak) Windows(ctx context.Context, t Target, opts Options) (first, rest 
 	}
 	defer os.Remove(probe.Name())
 	defer probe.Close()
-	r := &soakRun{Soak: s, target: t, name: runName(), probe: probe,
-		appends: newRecorder(), syncs: newRecorder(), deliveries: newRecorder(), replays: newRecorder()}
+	r := &soakRun{
+		Soak:       s,
+		target:     t,
+		name:       runName(),
+		probe:      probe,
+		appends:    newRecorder(),
+		syncs:      newRecorder(),
+		deliveries: newRecorder(),
+		replays:    newRecorder(),
+	}
 	r.history, err = s.Replay.fill(ctx, t, r.replays)
 	if err != nil {
 		return first, rest, err

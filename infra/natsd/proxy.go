@@ -52,9 +52,14 @@ type peer struct {
 func newProxy(n *Node) *proxy {
 	o := &n.opts
 	x := &proxy{
-		self: o.NodeID, open: o.Open, routePort: n.server.ClusterAddr().String(), relay: n.relay, allowed: n.allowed, secret: n.secret,
-		log:   o.Logger,
-		peers: make(map[string]*peer),
+		self:      o.NodeID,
+		open:      o.Open,
+		routePort: n.server.ClusterAddr().String(),
+		relay:     n.relay,
+		allowed:   n.allowed,
+		secret:    n.secret,
+		log:       o.Logger,
+		peers:     make(map[string]*peer),
 	}
 	x.ctx, x.stop = context.WithCancel(context.Background())
 	return x

@@ -25,7 +25,10 @@ func TestInvalidTextLosesNoBatch(t *testing.T) {
 	telemetry := opened(t, Options{
 		Snapshot: func() (Snapshot, bool) { return Snapshot{Node: node.Stats{Streams: 7}}, true },
 		Cluster:  func() (Cluster, bool) { return Cluster{Peers: []transport.PeerStatus{{ID: "\xff"}}}, true },
-		Routes:   byQuery(), Logger: discard(), Traces: tracing.Options{Endpoint: c.URL(), Sample: 1}, Push: time.Hour,
+		Routes:   byQuery(),
+		Logger:   discard(),
+		Traces:   tracing.Options{Endpoint: c.URL(), Sample: 1},
+		Push:     time.Hour,
 	})
 	ask(telemetry, "GET", "/good", "", 200)
 	ask(telemetry, "GET", "/caf%E9", "", 200)

@@ -19,8 +19,12 @@ func TestChangesCrossBetweenTwoBuilds(t *testing.T) {
 	harness.Parallel(t)
 	const count = 6
 	c := Start(t, Config{
-		Nodes: 5, Edges: 2, S3: s3server.Start(t), Binary: harness.Earlier(t),
-		Args: append(smallFlags(), "--allow-loopback-webhooks"), EdgeArgs: []string{"--long-poll-timeout", "2m"},
+		Nodes:    5,
+		Edges:    2,
+		S3:       s3server.Start(t),
+		Binary:   harness.Earlier(t),
+		Args:     append(smallFlags(), "--allow-loopback-webhooks"),
+		EdgeArgs: []string{"--long-poll-timeout", "2m"},
 	})
 	harness.Await(t, c.AwaitSpread)
 	for _, node := range []*Node{c.Node(2), c.Node(4), c.Edges()[0]} {

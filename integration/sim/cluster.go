@@ -65,9 +65,17 @@ type Cluster struct {
 
 func newCluster(p Plan, dir string, order *exact.Schedule, log, schedule io.Writer) *Cluster {
 	c := &Cluster{
-		Plan: p, Dir: dir, order: order, network: newNetwork(p.Rand("network"), p.NetworkLatency), log: log, schedule: schedule,
-		stores:  stores{byURL: make(map[string]*dirstore.Store), faults: make(map[*func(StoreRequest) StoreFault]struct{})},
-		episode: make(chan struct{}, 1), random: p.Rand("latency"), counts: make(map[string]int), features: make(map[string]bool),
+		Plan:     p,
+		Dir:      dir,
+		order:    order,
+		network:  newNetwork(p.Rand("network"), p.NetworkLatency),
+		log:      log,
+		schedule: schedule,
+		stores:   stores{byURL: make(map[string]*dirstore.Store), faults: make(map[*func(StoreRequest) StoreFault]struct{})},
+		episode:  make(chan struct{}, 1),
+		random:   p.Rand("latency"),
+		counts:   make(map[string]int),
+		features: make(map[string]bool),
 	}
 	c.program, c.watch = server.RunIn, newWatch(c)
 	c.network.order = order

@@ -155,9 +155,16 @@ func (p *Policy) authenticators(c *config.Access) (all []guard.Authenticator, er
 	}
 	if c.Auth == config.AuthJWT {
 		p.issuer = jwt.New(jwt.Options{
-			Issuer: c.Issuer, KeysURL: c.KeysURL, Refresh: c.KeysRefresh, Leeway: c.ClockLeeway(),
-			Audiences: c.Audiences(), AudienceClaim: c.AudienceClaim, Subject: c.Subject, Groups: c.Groups,
-			Changed: func() { p.Guard.Reset() }, Log: p.log,
+			Issuer:        c.Issuer,
+			KeysURL:       c.KeysURL,
+			Refresh:       c.KeysRefresh,
+			Leeway:        c.ClockLeeway(),
+			Audiences:     c.Audiences(),
+			AudienceClaim: c.AudienceClaim,
+			Subject:       c.Subject,
+			Groups:        c.Groups,
+			Changed:       func() { p.Guard.Reset() },
+			Log:           p.log,
 		})
 		all = append(all, p.issuer.Verify)
 	}

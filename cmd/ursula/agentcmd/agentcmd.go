@@ -116,7 +116,14 @@ func (f *flags) machine(cmd *cobra.Command) (machine, error) {
 	}
 	f.own["data"] = f.data
 	return machine{
-		Cluster: f.cluster, Node: f.node, Data: f.data, Service: f.service, Own: f.own, S3: store.S3, Interval: f.interval, Busy: f.busy,
+		Cluster:  f.cluster,
+		Node:     f.node,
+		Data:     f.data,
+		Service:  f.service,
+		Own:      f.own,
+		S3:       store.S3,
+		Interval: f.interval,
+		Busy:     f.busy,
 	}, nil
 }
 
@@ -137,10 +144,20 @@ func (m machine) options(ctx context.Context, state string) (agent.Options, erro
 	}
 	admin := agent.Wanted{}.Settings(m.Node, m.Own)["admin-listen"]
 	return agent.Options{
-		Node: m.Node, Own: m.Own, Bucket: objects, Wanted: key, Admin: "http://" + admin,
-		Disk: host.Disk{Node: m.Node, Dir: m.Data}, Data: datadir.Dir{FS: vfs.OS{}, Path: m.Data}, Cold: coldStore(m.S3),
-		Service: host.Service(m.Service), Stop: host.Service(m.Service).Stop,
-		FS: vfs.OS{}, State: state, Interval: m.Interval, Busy: m.Busy,
+		Node:     m.Node,
+		Own:      m.Own,
+		Bucket:   objects,
+		Wanted:   key,
+		Admin:    "http://" + admin,
+		Disk:     host.Disk{Node: m.Node, Dir: m.Data},
+		Data:     datadir.Dir{FS: vfs.OS{}, Path: m.Data},
+		Cold:     coldStore(m.S3),
+		Service:  host.Service(m.Service),
+		Stop:     host.Service(m.Service).Stop,
+		FS:       vfs.OS{},
+		State:    state,
+		Interval: m.Interval,
+		Busy:     m.Busy,
 	}, nil
 }
 

@@ -66,7 +66,12 @@ func OpenAsOf(ctx context.Context, d Description, at time.Time, retry s3.Retry) 
 
 func openS3(ctx context.Context, s3Bucket, prefix string, d S3) (*s3.Store, error) {
 	return s3.Open(ctx, s3.Options{
-		Bucket: s3Bucket, Prefix: prefix, Endpoint: d.Endpoint, Region: d.Region, KMSKey: d.KMSKey, PathStyle: d.PathStyle,
+		Bucket:    s3Bucket,
+		Prefix:    prefix,
+		Endpoint:  d.Endpoint,
+		Region:    d.Region,
+		KMSKey:    d.KMSKey,
+		PathStyle: d.PathStyle,
 	})
 }
 

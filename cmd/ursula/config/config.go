@@ -289,9 +289,14 @@ func Default() Config {
 		Hot:             Hot{Bytes: 256 * mib, FlushAt: 0.5, EvictAt: 0.75, RejectAt: 1},
 		Cold:            Cold{Interval: 5 * time.Minute, Grace: time.Hour, Compress: ColdCompressAuto, CacheBytes: gib, EraseWithin: cold.DefaultEraseWithin},
 		Limits: Limits{
-			Body: httpapi.DefaultMaxBody, InflightBytes: httpapi.DefaultInFlight, HeaderBytes: 64 * kib,
-			PageBytes: httpapi.DefaultPageBytes, AnswerBytes: httpapi.DefaultAnswers,
-			Waiters: feed.DefaultWatches, CacheStreams: setup.DefaultCacheStreams, Producers: stream.DefaultMaxProducers,
+			Body:          httpapi.DefaultMaxBody,
+			InflightBytes: httpapi.DefaultInFlight,
+			HeaderBytes:   64 * kib,
+			PageBytes:     httpapi.DefaultPageBytes,
+			AnswerBytes:   httpapi.DefaultAnswers,
+			Waiters:       feed.DefaultWatches,
+			CacheStreams:  setup.DefaultCacheStreams,
+			Producers:     stream.DefaultMaxProducers,
 		},
 		Access:  Access{Auth: AuthNone, Subject: "sub", Groups: "groups", AudienceClaim: "aud", KeysRefresh: jwt.DefaultRefresh, Leeway: defaultLeeway},
 		Cluster: Cluster{NodeID: setup.DefaultNodeID, Replicas: 3, ReplaceAfter: 10 * time.Minute},
@@ -355,8 +360,13 @@ func redactURLs(texts redact.Texts) func([]string, slog.Attr) slog.Attr {
 // Responses returns the options of the protocol that say how responses look, for nodes, edges and the Lambda alike.
 func (c Config) Responses() httpapi.Options {
 	return httpapi.Options{
-		Private: c.Cache == CachePrivate, Uncached: c.Cache == CacheOff, Uncompressed: c.Compress == CompressOff,
-		Origins: c.CORSOrigins(), Credentials: c.CORSCredentials, PublicURL: c.PublicURL, CompressSSE: c.CompressSSE,
+		Private:        c.Cache == CachePrivate,
+		Uncached:       c.Cache == CacheOff,
+		Uncompressed:   c.Compress == CompressOff,
+		Origins:        c.CORSOrigins(),
+		Credentials:    c.CORSCredentials,
+		PublicURL:      c.PublicURL,
+		CompressSSE:    c.CompressSSE,
 		AccessSettings: c.Access.enabled(),
 	}
 }

@@ -39,8 +39,12 @@ func (n *node) digest(_ context.Context, group uint32, from uint64, _ time.Durat
 
 func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	admin.New(n.cluster, admin.Options{
-		Node: n.id, Version: "v1", Boot: fmt.Sprint(n.boots.Load()), Stop: func() { n.boots.Add(1) },
-		Digest: n.digest, Secret: func() string { return secret },
+		Node:    n.id,
+		Version: "v1",
+		Boot:    fmt.Sprint(n.boots.Load()),
+		Stop:    func() { n.boots.Add(1) },
+		Digest:  n.digest,
+		Secret:  func() string { return secret },
 	}).ServeHTTP(w, r)
 }
 

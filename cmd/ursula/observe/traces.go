@@ -15,8 +15,13 @@ import (
 func Traces(c config.Config) tracing.Options {
 	t, store := c.Traces, c.Cold.Store
 	o := tracing.Options{
-		Endpoint: t.Endpoint, URL: t.TracesURL, Off: t.NoTraces, Instance: c.Cluster.NodeID,
-		Sample: t.Sample, IgnoreParent: t.IgnoreParent, Ceiling: t.Sample == config.SampleAuto,
+		Endpoint:     t.Endpoint,
+		URL:          t.TracesURL,
+		Off:          t.NoTraces,
+		Instance:     c.Cluster.NodeID,
+		Sample:       t.Sample,
+		IgnoreParent: t.IgnoreParent,
+		Ceiling:      t.Sample == config.SampleAuto,
 	}
 	if t.Secret != "" {
 		o.Secret = otlp.Secret{Header: cmp.Or(t.SecretHeader, "Authorization"), Read: func(ctx context.Context) ([]byte, error) {

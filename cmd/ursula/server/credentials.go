@@ -20,7 +20,11 @@ import (
 // openAccess creates the access policy of both ports.
 func (s *Server) openAccess() (*accesspolicy.Policy, error) {
 	p, err := accesspolicy.Open(accesspolicy.Options{
-		Access: s.config.Access, AdminSecret: s.adminSecret, IsPublic: s.isPublic, Now: s.now, Log: s.log,
+		Access:      s.config.Access,
+		AdminSecret: s.adminSecret,
+		IsPublic:    s.isPublic,
+		Now:         s.now,
+		Log:         s.log,
 	})
 	if err == nil && p.Guard != nil {
 		s.access, s.issuer = p.Guard, p.Issuer()

@@ -33,9 +33,14 @@ type edge struct {
 func (e *edge) start(ctx context.Context) (err error) {
 	c := &e.config
 	e.Edge, err = edgeserver.New(edgeserver.Options{
-		ID: c.Cluster.NodeID, Addresses: c.NodeAddresses(), Origin: e.origin,
-		Dial: e.env.Dial, TLS: tlsFiles(c.Cluster.TLS), Uncompressed: c.Compress == config.CompressOff, ShortOfCPU: e.env.ShortOfCPU,
-		Log: e.log,
+		ID:           c.Cluster.NodeID,
+		Addresses:    c.NodeAddresses(),
+		Origin:       e.origin,
+		Dial:         e.env.Dial,
+		TLS:          tlsFiles(c.Cluster.TLS),
+		Uncompressed: c.Compress == config.CompressOff,
+		ShortOfCPU:   e.env.ShortOfCPU,
+		Log:          e.log,
 	})
 	if err != nil {
 		return err
@@ -73,7 +78,13 @@ func (e *edge) start(ctx context.Context) (err error) {
 	e.Go(e.node.Splitter().Follow)
 	e.Go(e.node.BucketPolicy().Follow)
 	e.Go(e.node.BucketPolicy().Confirm)
-	archived := archive.Options{Roots: shared.Roots, Objects: shared.Objects, HeartbeatEvery: e.heartbeat, PieceBytes: edgeserver.PieceBytes, Now: e.now}
+	archived := archive.Options{
+		Roots:          shared.Roots,
+		Objects:        shared.Objects,
+		HeartbeatEvery: e.heartbeat,
+		PieceBytes:     edgeserver.PieceBytes,
+		Now:            e.now,
+	}
 	if shared.Roots != nil && c.Stale == config.StaleServe {
 		archived.StaleReads = archive.Serve
 	}

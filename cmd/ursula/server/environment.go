@@ -79,12 +79,13 @@ type Disk interface {
 // System returns the environment of this process.
 func System() Environment {
 	return Environment{
-		FS:        vfs.OS{RetryTimeout: time.Minute},
-		Listen:    func(address string) (net.Listener, error) { return net.Listen("tcp", address) },
-		OpenStore: coldstore.Open, OpenStoreForReading: coldstore.OpenForReading,
-		Now:       time.Now,
-		OpenFiles: openFilesLimit(),
-		Shards:    node.DefaultShards(),
+		FS:                  vfs.OS{RetryTimeout: time.Minute},
+		Listen:              func(address string) (net.Listener, error) { return net.Listen("tcp", address) },
+		OpenStore:           coldstore.Open,
+		OpenStoreForReading: coldstore.OpenForReading,
+		Now:                 time.Now,
+		OpenFiles:           openFilesLimit(),
+		Shards:              node.DefaultShards(),
 	}
 }
 

@@ -21,9 +21,16 @@ import (
 func (m *member) startFeed() error {
 	f := m.feed
 	options := natsd.Options{
-		NodeID: m.id, Cluster: m.node.Directory().Identity().Cluster, Open: m.Links.Dialer(rpc.ServiceTails), Relay: m.env.Relay,
-		Listener: m.Links.Service(rpc.ServiceTails), Edges: m.Links.Service(rpc.ServiceEvents), Deliver: f.Hint, Awareness: m.awareness.Receive, Logger: m.log,
-		Unfit: func() bool { return m.Health().Impaired() },
+		NodeID:    m.id,
+		Cluster:   m.node.Directory().Identity().Cluster,
+		Open:      m.Links.Dialer(rpc.ServiceTails),
+		Relay:     m.env.Relay,
+		Listener:  m.Links.Service(rpc.ServiceTails),
+		Edges:     m.Links.Service(rpc.ServiceEvents),
+		Deliver:   f.Hint,
+		Awareness: m.awareness.Receive,
+		Logger:    m.log,
+		Unfit:     func() bool { return m.Health().Impaired() },
 	}
 	if m.tuneBus != nil {
 		m.tuneBus(&options)
@@ -74,8 +81,14 @@ func (e *edge) startFeed() (err error) {
 
 func (s *Server) runFeed(ctx context.Context, bus feed.Bus, nodes func() []string, sync compat.Sync) {
 	s.feed.Run(ctx, feed.Cluster{
-		Self: s.config.Cluster.NodeID, Nodes: nodes, Groups: s.groupsWithSlots, Bus: bus, Sync: sync,
-		Leaders: s.node, Has: s.node.ReplicaSet().Has, HasAll: s.node.ReplicaSet().HasAll,
+		Self:    s.config.Cluster.NodeID,
+		Nodes:   nodes,
+		Groups:  s.groupsWithSlots,
+		Bus:     bus,
+		Sync:    sync,
+		Leaders: s.node,
+		Has:     s.node.ReplicaSet().Has,
+		HasAll:  s.node.ReplicaSet().HasAll,
 	})
 }
 

@@ -131,9 +131,16 @@ func (s *Server) nodeBudgets() node.Budgets {
 		return node.Budgets{}
 	}
 	return node.Budgets{
-		Ceiling: config.BudgetsFor(s.memoryLimit()).Heap,
-		Replay:  max(b.Hot, s.config.Hot.Bytes), Reads: b.Transit / 2, Streams: b.Streams, LargeEntries: b.LargeEntries,
-		Indexes: b.Indexes, Object: b.Object, Fold: b.Fold, CopyPages: memory < zeroCopyMemory, Short: s.short,
+		Ceiling:      config.BudgetsFor(s.memoryLimit()).Heap,
+		Replay:       max(b.Hot, s.config.Hot.Bytes),
+		Reads:        b.Transit / 2,
+		Streams:      b.Streams,
+		LargeEntries: b.LargeEntries,
+		Indexes:      b.Indexes,
+		Object:       b.Object,
+		Fold:         b.Fold,
+		CopyPages:    memory < zeroCopyMemory,
+		Short:        s.short,
 	}
 }
 

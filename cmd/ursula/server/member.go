@@ -71,23 +71,51 @@ func (m *member) start(ctx context.Context) error {
 func (m *member) joinCluster(ctx context.Context, o *node.Options) (err error) {
 	c := &m.config
 	o.Directory, err = node.Claim(datadir.Options{
-		FS: o.FS, Dir: c.Data, NodeID: c.Cluster.NodeID, Engine: c.Engine, Groups: c.Groups, Logger: m.log,
+		FS:     o.FS,
+		Dir:    c.Data,
+		NodeID: c.Cluster.NodeID,
+		Engine: c.Engine,
+		Groups: c.Groups,
+		Logger: m.log,
 	})
 	if err != nil {
 		return err
 	}
 	traits := func() membership.Traits {
 		return membership.Traits{
-			Zone: c.Cluster.Zone, Store: m.stores.SharedURL(), Replicas: c.Cluster.Replicas, Splits: true, Extensions: true, Settings: true,
-			FeatureVersion: cmp.Or(m.env.FeatureVersion, feature.Newest), Budget: m.memberBudget(),
+			Zone:           c.Cluster.Zone,
+			Store:          m.stores.SharedURL(),
+			Replicas:       c.Cluster.Replicas,
+			Splits:         true,
+			Extensions:     true,
+			Settings:       true,
+			FeatureVersion: cmp.Or(m.env.FeatureVersion, feature.Newest),
+			Budget:         m.memberBudget(),
 		}
 	}
 	m.Member, err = cluster.Open(ctx, cluster.Options{
-		Directory: o.Directory, Address: c.Cluster.Listen, Peers: c.Cluster.Peers.Addresses(), Groups: cmp.Or(c.Groups, datadir.DefaultGroups()),
-		Listen: m.env.Listen, Dial: m.env.Dial, TLS: tlsFiles(c.Cluster.TLS), PerNode: m.env.GroupsPerNode, Transit: m.budgets.Transit,
-		Traits: traits, SharedStore: c.Cold.Store.Shared(), ReplaceAfter: c.Cluster.ReplaceAfter, EdgeKeys: []string{scrub.RecordKey},
-		Changed: m.setBusPeers, Step: m.state.At, Fail: m.fail, Tracer: m.telemetry.Tracer(), Log: m.log, Violations: m.violations,
-		Uncompressed: c.Compress == config.CompressOff, ShortOfCPU: m.env.ShortOfCPU, CheckStore: m.stores.CheckUnclaimed,
+		Directory:    o.Directory,
+		Address:      c.Cluster.Listen,
+		Peers:        c.Cluster.Peers.Addresses(),
+		Groups:       cmp.Or(c.Groups, datadir.DefaultGroups()),
+		Listen:       m.env.Listen,
+		Dial:         m.env.Dial,
+		TLS:          tlsFiles(c.Cluster.TLS),
+		PerNode:      m.env.GroupsPerNode,
+		Transit:      m.budgets.Transit,
+		Traits:       traits,
+		SharedStore:  c.Cold.Store.Shared(),
+		ReplaceAfter: c.Cluster.ReplaceAfter,
+		EdgeKeys:     []string{scrub.RecordKey},
+		Changed:      m.setBusPeers,
+		Step:         m.state.At,
+		Fail:         m.fail,
+		Tracer:       m.telemetry.Tracer(),
+		Log:          m.log,
+		Violations:   m.violations,
+		Uncompressed: c.Compress == config.CompressOff,
+		ShortOfCPU:   m.env.ShortOfCPU,
+		CheckStore:   m.stores.CheckUnclaimed,
 	})
 	if err != nil {
 		return errors.Join(err, o.Directory.Close())

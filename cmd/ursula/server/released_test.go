@@ -40,9 +40,21 @@ var (
 
 // The fields and constants that release 0.2 added.
 var _ = config.Config{
-	TLS: config.TLSPair{Cert: "", Key: ""}, AdminHosts: "", Console: config.ConsoleAuto, HTTPFront: config.HTTPFast,
-	CORSCredentials: true, TrustedProxies: "", HealthListen: "", Cache: config.CacheOff, Compress: config.CompressOn,
-	Engine: setup.RaftWAL, Room: setup.Room{}, ExpiryGrace: time.Hour, Nodes: "", Forward: "", Stale: config.StaleServe,
+	TLS:             config.TLSPair{Cert: "", Key: ""},
+	AdminHosts:      "",
+	Console:         config.ConsoleAuto,
+	HTTPFront:       config.HTTPFast,
+	CORSCredentials: true,
+	TrustedProxies:  "",
+	HealthListen:    "",
+	Cache:           config.CacheOff,
+	Compress:        config.CompressOn,
+	Engine:          setup.RaftWAL,
+	Room:            setup.Room{},
+	ExpiryGrace:     time.Hour,
+	Nodes:           "",
+	Forward:         "",
+	Stale:           config.StaleServe,
 	Access: config.Access{
 		Auth: config.AuthJWT, Insecure: true, Tokens: "", Policy: "", URLKey: "", Issuer: "", Audience: "", Subject: "", Groups: "",
 	},

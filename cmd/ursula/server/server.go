@@ -150,8 +150,14 @@ func newServer(c config.Config, log *slog.Logger) *Server {
 		log = slog.New(tracing.Logs(log.Handler()))
 	}
 	s := &Server{
-		env: System(), config: c, budgets: config.BudgetsFor(0), short: func() bool { return false }, log: log, access: access.AllowAll{},
-		failed: make(chan error, 8), violations: invariants.NewViolations(log),
+		env:        System(),
+		config:     c,
+		budgets:    config.BudgetsFor(0),
+		short:      func() bool { return false },
+		log:        log,
+		access:     access.AllowAll{},
+		failed:     make(chan error, 8),
+		violations: invariants.NewViolations(log),
 	}
 	switch {
 	case c.Edge():
@@ -227,8 +233,11 @@ func (s *Server) open(ctx context.Context) (err error) {
 	s.fitMemory()
 	s.connections = connectionLimit(s.config.Limits.Connections, s.defaultConnections(), s.env.OpenFiles, s.log)
 	s.feed = feed.New(feed.Options{Watches: waiters(s.config.Limits.Waiters, s.connections), TotalBytes: int(s.budgets.Events), Linger: pollLinger})
-	s.awareness = awareness.New(awareness.Options{Feed: s.feed, Retained: s.budgets.Events, Now: s.now,
-		Head: func(ctx context.Context, name stream.Name) (stream.Info, error) { return s.node.Head(ctx, name) }, // unused until the node is open
+	s.awareness = awareness.New(awareness.Options{
+		Feed:     s.feed,
+		Retained: s.budgets.Events,
+		Now:      s.now,
+		Head:     func(ctx context.Context, name stream.Name) (stream.Info, error) { return s.node.Head(ctx, name) }, // unused until the node is open
 	})
 	if err := s.openTelemetry(); err != nil {
 		return err

@@ -91,7 +91,9 @@ func (s *storage) openNode(ctx context.Context, o node.Options) (err error) {
 
 func (s *storage) startWatchdog(start func(watchdog.Options) *watchdog.Watchdog) {
 	o := watchdog.Options{
-		Disk: s.disk, Probe: func() error { return nil }, Log: s.log,
+		Disk:  s.disk,
+		Probe: func() error { return nil },
+		Log:   s.log,
 		Space: func() (placement.Volume, string) {
 			return health.Volume(s.env.FS, s.config.Data), s.node.Host().Pressure()
 		},
@@ -108,18 +110,37 @@ func (s *storage) startStores(peers *scrub.Cluster, status func() placement.Stat
 	n, parts, groups := s.node, s.node.Cold(), s.node.ReplicaSet()
 	catalog := node.Catalog{Groups: groups}
 	s.stores.Start(stores.Node{
-		Catalog: catalog, CatchUp: catalog.CatchUp, Leads: groups.Leads, Groups: n.Groups,
-		Identity: parts.Identity.Read, Lineage: parts.Groups.Lineage, KeepsBackup: parts.Backups.Keeps, Damage: parts.Damage,
-		Needs: catalog.Needs, Size: catalog.Size,
+		Catalog:     catalog,
+		CatchUp:     catalog.CatchUp,
+		Leads:       groups.Leads,
+		Groups:      n.Groups,
+		Identity:    parts.Identity.Read,
+		Lineage:     parts.Groups.Lineage,
+		KeepsBackup: parts.Backups.Keeps,
+		Damage:      parts.Damage,
+		Needs:       catalog.Needs,
+		Size:        catalog.Size,
 	})
 	audited := parts.Audit
 	audited.Self = s.config.Cluster.NodeID
 	s.startMonitor(&health.Node{
-		Replicas: n.Host(), Leaders: groups, Directory: n.Directory(), Health: s.watchdog.Health,
-		Audit: audited, Obstacles: parts.Obstacles, Interval: s.config.Cold.Interval,
-		AutomaticBackups: parts.AutomaticBackups, HeartbeatFailing: parts.Heartbeat.Failing,
+		Replicas:         n.Host(),
+		Leaders:          groups,
+		Directory:        n.Directory(),
+		Health:           s.watchdog.Health,
+		Audit:            audited,
+		Obstacles:        parts.Obstacles,
+		Interval:         s.config.Cold.Interval,
+		AutomaticBackups: parts.AutomaticBackups,
+		HeartbeatFailing: parts.Heartbeat.Failing,
 	}, status)
-	scrubs := scrub.Start(scrub.Options{Self: s.config.Cluster.NodeID, Scrubber: node.NewScrubber(n), Groups: n.Groups, Stores: s.stores, Cluster: peers})
+	scrubs := scrub.Start(scrub.Options{
+		Self:     s.config.Cluster.NodeID,
+		Scrubber: node.NewScrubber(n),
+		Groups:   n.Groups,
+		Stores:   s.stores,
+		Cluster:  peers,
+	})
 	s.onStop(stopScrub, scrubs.Close)
 
 	s.routes.scrub.Set(admin.NewScrub(scrubs, s.secret.Get, s.log))
@@ -227,9 +248,14 @@ func (s *storage) startSubscriptions(handOver func(context.Context, string) erro
 	webhooks := webhook.NewClient(webhook.Policy{AllowLoopback: s.config.AllowLoopbackWebhooks}, nil, s.env.Dial)
 	s.onStop(stopWebhooks, webhooks.Close)
 	s.subscriptions, err = subscription.Open(s.node.Metadata(), s.node.Streams(), subscription.Options{
-		Sender: webhooks, Now: s.node.Now, HandOver: handOver,
-		Feed: s.feed, Log: s.log, Rebase: control.Rebase(s.config.PublicURL), Paused: s.config.Drill,
-		Limits: subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles), Memory: s.budgets.Subscriptions, Work: s.budgets.SubscriptionWork},
+		Sender:   webhooks,
+		Now:      s.node.Now,
+		HandOver: handOver,
+		Feed:     s.feed,
+		Log:      s.log,
+		Rebase:   control.Rebase(s.config.PublicURL),
+		Paused:   s.config.Drill,
+		Limits:   subscription.Limits{Deliveries: webhooksWithin(s.env.OpenFiles), Memory: s.budgets.Subscriptions, Work: s.budgets.SubscriptionWork},
 	})
 	if err != nil {
 		return fmt.Errorf("open subscriptions: %w", err)

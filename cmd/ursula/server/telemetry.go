@@ -10,9 +10,14 @@ import (
 
 func (s *Server) openTelemetry() (err error) {
 	s.telemetry, err = otel.Open(otel.Options{
-		Snapshot: s.snapshot, Cluster: s.clusterSnapshot, Edge: s.config.Edge(), Routes: observe.Routes(), Logger: s.log,
-		Push: s.config.Traces.Metrics, PushURL: s.config.Traces.MetricsURL,
-		Traces: observe.Traces(s.config),
+		Snapshot: s.snapshot,
+		Cluster:  s.clusterSnapshot,
+		Edge:     s.config.Edge(),
+		Routes:   observe.Routes(),
+		Logger:   s.log,
+		Push:     s.config.Traces.Metrics,
+		PushURL:  s.config.Traces.MetricsURL,
+		Traces:   observe.Traces(s.config),
 	})
 	if err == nil {
 		s.stops[stopTelemetry] = func() error { return s.telemetry.Close(context.Background()) }
@@ -27,11 +32,18 @@ func (s *Server) snapshot() (otel.Snapshot, bool) {
 		return otel.Snapshot{}, false
 	}
 	snapshot := otel.Snapshot{
-		Node: s.node.Stats(), Store: s.stores.Calls.Stats(), Subscriptions: s.role.subscriptionStats(), Health: s.monitor.Metrics(),
-		Ready: s.state.Unready() == "", KeysMissing: s.degraded() != nil,
-		HotLimit:  hotWatermark(&s.config, s.config.Hot.RejectAt),
-		Awareness: s.awareness.Stats(), Violations: s.violations.Counts(),
-		LiveReaders: int64(s.handler.LiveReaders()), TailWatches: int64(s.feed.Watches()), ObjectsToMove: s.stores.Remaining(),
+		Node:          s.node.Stats(),
+		Store:         s.stores.Calls.Stats(),
+		Subscriptions: s.role.subscriptionStats(),
+		Health:        s.monitor.Metrics(),
+		Ready:         s.state.Unready() == "",
+		KeysMissing:   s.degraded() != nil,
+		HotLimit:      hotWatermark(&s.config, s.config.Hot.RejectAt),
+		Awareness:     s.awareness.Stats(),
+		Violations:    s.violations.Counts(),
+		LiveReaders:   int64(s.handler.LiveReaders()),
+		TailWatches:   int64(s.feed.Watches()),
+		ObjectsToMove: s.stores.Remaining(),
 	}
 	snapshot.Heal, snapshot.Patrol = s.stores.HealStats()
 	if s.stores.Cache != nil {
@@ -61,9 +73,14 @@ func (m *member) clusterStats() (otel.Cluster, bool) {
 	reconciler := m.Reconciler()
 	status := reconciler.Status()
 	snapshot := otel.Cluster{
-		Node: m.node.ClusterStats(), Peers: m.Links.Peers(), Snapshots: m.Raft.Snapshots(), Mirror: m.stores.Peers.Mirror().Stats(),
-		TailsUsed: int64(m.feed.Hints()), Unserved: int64(reconciler.UnservedGroups()),
-		UnderReplicated: int64(status.UnderReplicated()), Splitting: int64(status.Splitting()),
+		Node:            m.node.ClusterStats(),
+		Peers:           m.Links.Peers(),
+		Snapshots:       m.Raft.Snapshots(),
+		Mirror:          m.stores.Peers.Mirror().Stats(),
+		TailsUsed:       int64(m.feed.Hints()),
+		Unserved:        int64(reconciler.UnservedGroups()),
+		UnderReplicated: int64(status.UnderReplicated()),
+		Splitting:       int64(status.Splitting()),
 	}
 	if self, ok := status.Member(m.id); ok {
 		snapshot.Lag, snapshot.Behind = int64(self.Lag), int64(status.Behind(m.id))

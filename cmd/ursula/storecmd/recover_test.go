@@ -28,10 +28,16 @@ func startWithStore(t *testing.T) (n *node.Node, dir string, store coldstore.Des
 	t.Helper()
 	dir, store = filepath.Join(t.TempDir(), "old"), coldstore.Description{URL: "dir:" + filepath.Join(t.TempDir(), "store")}
 	n, err := node.Open(t.Context(), node.Options{
-		FS: vfs.OS{}, Dir: dir, NodeID: "a", Engine: node.RaftWAL, Groups: 1, CheckpointEvery: time.Hour, SegmentBytes: 64 << 10,
-		Watermarks: cold.Watermarks{Flush: 1 << 20, Evict: 2 << 20, Reject: 4 << 20},
-		Objects:    func() (node.Objects, error) { return coldstore.Open(t.Context(), store) },
-		OnFatal:    func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              vfs.OS{},
+		Dir:             dir,
+		NodeID:          "a",
+		Engine:          node.RaftWAL,
+		Groups:          1,
+		CheckpointEvery: time.Hour,
+		SegmentBytes:    64 << 10,
+		Watermarks:      cold.Watermarks{Flush: 1 << 20, Evict: 2 << 20, Reject: 4 << 20},
+		Objects:         func() (node.Objects, error) { return coldstore.Open(t.Context(), store) },
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	})
 	if err != nil {
 		t.Fatal(err)

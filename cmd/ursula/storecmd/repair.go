@@ -64,7 +64,13 @@ The command can be interrupted and repeated. It lists what it could not repair, 
 				cmd.PrintErrf("progress: %d of %d groups; %d of %d lacking objects have a whole copy; %d MiB rebuilt, %d MiB read\n",
 					progress.GroupsDone.Load(), progress.Groups.Load(), progress.Objects.Load(), progress.Lacking.Load(), progress.Bytes.Load()>>20, progress.Read.Load()>>20)
 			})
-			summary, err = repair.Run(cmd.Context(), list.cluster, repair.Options{Open: list.open, Suspects: keys, DryRun: dryRun, Report: p.event, Progress: &progress})
+			summary, err = repair.Run(cmd.Context(), list.cluster, repair.Options{
+				Open:     list.open,
+				Suspects: keys,
+				DryRun:   dryRun,
+				Report:   p.event,
+				Progress: &progress,
+			})
 			stop()
 			return err
 		})

@@ -257,7 +257,10 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 // without --cold finds the objects. store is nil if the objects go into the directory itself.
 func (r *restoration) newNode(target coldstore.Description, store coldstore.Store) node.Options {
 	return node.Options{
-		FS: r.FS, Dir: r.dir, NodeID: r.nodeID, Watermarks: cold.Watermarks{Flush: 1 << 40, Evict: 2 << 40, Reject: 4 << 40},
+		FS:         r.FS,
+		Dir:        r.dir,
+		NodeID:     r.nodeID,
+		Watermarks: cold.Watermarks{Flush: 1 << 40, Evict: 2 << 40, Reject: 4 << 40},
 		Objects: func() (node.Objects, error) {
 			if store == nil {
 				return dirstore.Open(dirstore.Options{FS: r.FS, Dir: filepath.Join(r.dir, coldDir)})

@@ -37,10 +37,14 @@ func lose(t *testing.T) string {
 	t.Helper()
 	store := coldstore.Description{URL: "dir:" + filepath.Join(t.TempDir(), "store")}
 	n, err := node.Open(t.Context(), node.Options{
-		FS: vfs.OS{}, Dir: filepath.Join(t.TempDir(), "lost"), Engine: node.RaftWAL, Groups: 3, CheckpointEvery: time.Second,
-		Watermarks: cold.Watermarks{Flush: 1 << 20, Evict: 2 << 20, Reject: 4 << 20},
-		Objects:    func() (node.Objects, error) { return coldstore.Open(t.Context(), store) },
-		OnFatal:    func(err error) { t.Errorf("fatal: %v", err) },
+		FS:              vfs.OS{},
+		Dir:             filepath.Join(t.TempDir(), "lost"),
+		Engine:          node.RaftWAL,
+		Groups:          3,
+		CheckpointEvery: time.Second,
+		Watermarks:      cold.Watermarks{Flush: 1 << 20, Evict: 2 << 20, Reject: 4 << 20},
+		Objects:         func() (node.Objects, error) { return coldstore.Open(t.Context(), store) },
+		OnFatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	})
 	if err != nil {
 		t.Fatal(err)

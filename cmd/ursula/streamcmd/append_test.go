@@ -43,7 +43,13 @@ type testServer struct {
 func newServer(t *testing.T, maxBody int64) *testServer {
 	store, s := httpapitest.New(), &testServer{t: t}
 	handler := httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: store, Reader: store, Records: store, Tails: store, Buckets: store.Buckets(), MaxBody: maxBody,
+		Access:  access.AllowAll{},
+		Writer:  store,
+		Reader:  store,
+		Records: store,
+		Tails:   store,
+		Buckets: store.Buckets(),
+		MaxBody: maxBody,
 	})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {

@@ -30,7 +30,12 @@ func (s sameSettings) Find(context.Context, stream.Name) (namespace.Settings, er
 func newConfigured(t *testing.T, settings sameSettings) *trimming {
 	store := httpapitest.New()
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: store, Reader: configured.NewFolds(store), Tails: store, Records: store, Buckets: store.Buckets(),
+		Access:   access.AllowAll{},
+		Writer:   store,
+		Reader:   configured.NewFolds(store),
+		Tails:    store,
+		Records:  store,
+		Buckets:  store.Buckets(),
 		Settings: settings,
 	}))
 	t.Cleanup(server.Close)

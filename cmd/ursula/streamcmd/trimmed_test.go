@@ -25,7 +25,12 @@ type trimming struct {
 func newTrimming(t *testing.T) *trimming {
 	store := httpapitest.New()
 	server := httptest.NewServer(httpapi.New(httpapi.Options{
-		Access: access.AllowAll{}, Writer: store, Reader: store, Tails: store, Records: store, Buckets: store.Buckets(),
+		Access:  access.AllowAll{},
+		Writer:  store,
+		Reader:  store,
+		Tails:   store,
+		Records: store,
+		Buckets: store.Buckets(),
 	}))
 	t.Cleanup(server.Close)
 	return &trimming{t, store, server.URL}

@@ -88,8 +88,10 @@ type checker struct {
 // open returns a client for one step.
 func (c *checker) open(s step) (*client.Stream, error) {
 	return client.Open(c.url, client.Options{
-		HTTP:  &http.Client{Transport: &transport{pooled: c.pooled, fresh: c.fresh, step: s}},
-		Retry: client.Retry{Attempts: 1}, Token: c.Token, MaxBatch: maxBatch,
+		HTTP:     &http.Client{Transport: &transport{pooled: c.pooled, fresh: c.fresh, step: s}},
+		Retry:    client.Retry{Attempts: 1},
+		Token:    c.Token,
+		MaxBatch: maxBatch,
 	})
 }
 

@@ -140,7 +140,11 @@ func newCluster(t *testing.T, compress bool, faults ...fault) *cluster {
 		m := &member{disk: &disk{Store: dir}, found: make(map[string]heal.Finding)}
 		peers := slices.Delete([]string{"a", "b", "c"}[:len(faults)], i, i+1)
 		m.Store = heal.New(heal.Options{
-			Local: m.disk, Remote: c, Peers: func(string) []string { return peers }, MaxObject: 1 << 20, Log: slog.New(slog.DiscardHandler),
+			Local:     m.disk,
+			Remote:    c,
+			Peers:     func(string) []string { return peers },
+			MaxObject: 1 << 20,
+			Log:       slog.New(slog.DiscardHandler),
 			Report: func(key string, found heal.Finding) {
 				m.mu.Lock()
 				defer m.mu.Unlock()

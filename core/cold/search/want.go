@@ -33,8 +33,14 @@ type Stream struct {
 // NewStream describes a stream of a group. info is from stream.Snapshot.Info, or from a plan.
 func NewStream(origin *Origin, group uint32, info *stream.Info) Stream {
 	s := Stream{
-		Origin: origin, Group: group, Name: info.Name, ID: info.ID, Created: info.Created, JSON: info.JSON,
-		History: info.History, Tail: info.Tail,
+		Origin:  origin,
+		Group:   group,
+		Name:    info.Name,
+		ID:      info.ID,
+		Created: info.Created,
+		JSON:    info.JSON,
+		History: info.History,
+		Tail:    info.Tail,
 	}
 	if info.Digest != nil {
 		s.Digest, _ = info.Digest.MarshalBinary() // never fails

@@ -88,11 +88,18 @@ type signingDocument struct {
 
 func document(d subscription.Description, base string) subscriptionDocument {
 	doc := subscriptionDocument{
-		ID: d.LocalID(), SubscriptionID: d.LocalID(), Type: d.Config.Type,
-		Pattern: optional(d.Config.Pattern), WakeStream: optional(d.Config.WakeStream),
-		Streams: linkDocuments(d.Streams, d.Pending), LeaseTTL: d.Config.LeaseTTL,
-		CreatedAt: timestamp(d.Created),
-		Status:    "active", Description: optional(d.Config.Description), Holder: d.Holder, Skipped: d.Skipped,
+		ID:             d.LocalID(),
+		SubscriptionID: d.LocalID(),
+		Type:           d.Config.Type,
+		Pattern:        optional(d.Config.Pattern),
+		WakeStream:     optional(d.Config.WakeStream),
+		Streams:        linkDocuments(d.Streams, d.Pending),
+		LeaseTTL:       d.Config.LeaseTTL,
+		CreatedAt:      timestamp(d.Created),
+		Status:         "active",
+		Description:    optional(d.Config.Description),
+		Holder:         d.Holder,
+		Skipped:        d.Skipped,
 	}
 	if w := d.Work; w != nil {
 		doc.Backlog = &backlogDocument{w.Streams, w.Bytes, timestamp(w.Since)}
@@ -179,8 +186,14 @@ type summary struct {
 func summarise(s wake.Subscription) summary {
 	full := document(subscription.Description{Subscription: s}, "")
 	short := summary{
-		ID: full.ID, Type: full.Type, Pattern: full.Pattern, StreamCount: s.Links,
-		WakeStream: full.WakeStream, CreatedAt: full.CreatedAt, Status: full.Status, Failure: full.Failure,
+		ID:          full.ID,
+		Type:        full.Type,
+		Pattern:     full.Pattern,
+		StreamCount: s.Links,
+		WakeStream:  full.WakeStream,
+		CreatedAt:   full.CreatedAt,
+		Status:      full.Status,
+		Failure:     full.Failure,
 	}
 	if u, err := url.Parse(s.Config.WebhookURL); err == nil && u.Host != "" {
 		short.WebhookOrigin = u.Scheme + "://" + u.Host

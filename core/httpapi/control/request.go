@@ -36,8 +36,12 @@ const (
 
 func (c createRequest) config() (wake.Config, error) {
 	config := wake.Config{
-		Type: wake.Kind(c.Type), Pattern: c.Pattern, Streams: c.Streams,
-		WakeStream: c.WakeStream, LeaseTTL: wake.DefaultLeaseTTL, Description: c.Description,
+		Type:        wake.Kind(c.Type),
+		Pattern:     c.Pattern,
+		Streams:     c.Streams,
+		WakeStream:  c.WakeStream,
+		LeaseTTL:    wake.DefaultLeaseTTL,
+		Description: c.Description,
 	}
 	if c.Webhook != nil {
 		config.WebhookURL = c.Webhook.URL

@@ -169,7 +169,9 @@ type Server struct {
 func New(o Options) *Server {
 	pages := o.ReadBytes / turnBytes
 	return &Server{
-		options: o, queued: fair.New(cmp.Or(o.Queued, maxAllQueued)), turns: fair.New(maxTurns),
+		options:  o,
+		queued:   fair.New(cmp.Or(o.Queued, maxAllQueued)),
+		turns:    fair.New(maxTurns),
 		early:    quota.NewCounter(min(max(pages, 1), maxAllEarlyReads)),
 		further:  quota.NewCounter(max(pages, maxReads)),
 		hot:      quota.NewCounter(max(pages/4, maxReads)),

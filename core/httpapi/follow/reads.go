@@ -90,9 +90,14 @@ type result struct {
 
 func newReads(s *Server, client *Client) reads {
 	return reads{
-		server: s, client: client, shares: &shares{ofSlow: s.slow}, ready: new(atomic.Int64),
-		results: make(chan result), metCold: make(chan struct{}, 1),
-		largeHot: make(chan struct{}, 1), largeCold: make(chan struct{}, 1),
+		server:    s,
+		client:    client,
+		shares:    &shares{ofSlow: s.slow},
+		ready:     new(atomic.Int64),
+		results:   make(chan result),
+		metCold:   make(chan struct{}, 1),
+		largeHot:  make(chan struct{}, 1),
+		largeCold: make(chan struct{}, 1),
 	}
 }
 

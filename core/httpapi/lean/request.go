@@ -60,8 +60,14 @@ func (r *request) reset() {
 	}
 	r.url = url.URL{Path: r.target.path, RawQuery: r.target.query}
 	fresh := http.Request{
-		Method: r.target.method, URL: &r.url, RequestURI: r.target.uri, Header: r.header,
-		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, RemoteAddr: r.remote,
+		Method:     r.target.method,
+		URL:        &r.url,
+		RequestURI: r.target.uri,
+		Header:     r.header,
+		Proto:      "HTTP/1.1",
+		ProtoMajor: 1,
+		ProtoMinor: 1,
+		RemoteAddr: r.remote,
 	}
 	r.current = *fresh.WithContext(r.ctx) // inlined, so it does not allocate
 }

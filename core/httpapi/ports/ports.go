@@ -77,7 +77,10 @@ func (p Ports) open(purpose, address string, s *http.Server) (*http.Server, erro
 	}
 	s.IdleTimeout, s.ConnState = idleTimeout, conns.TrackState
 	go p.serve(s, conns.New(l, conns.Options{
-		Max: func() int { return adminConnections }, KeepUsed: keepUsed, Refusal: tooManyConnections(), Log: p.Log,
+		Max:      func() int { return adminConnections },
+		KeepUsed: keepUsed,
+		Refusal:  tooManyConnections(),
+		Log:      p.Log,
 	}))
 	return s, nil
 }
@@ -162,7 +165,13 @@ func (p *Public) Open(address string) (string, error) {
 		return "", fmt.Errorf("listen for clients: %w", err)
 	}
 	o := &p.options
-	limited := conns.New(raw, conns.Options{HeadBytes: o.AllHeaderBytes, Max: o.Connections, KeepUsed: keepUsed, Spare: true, Log: p.ports.Log})
+	limited := conns.New(raw, conns.Options{
+		HeadBytes: o.AllHeaderBytes,
+		Max:       o.Connections,
+		KeepUsed:  keepUsed,
+		Spare:     true,
+		Log:       p.ports.Log,
+	})
 	p.listener.Store(limited)
 	var l net.Listener = limited
 	if o.Lean && o.TLS == nil {

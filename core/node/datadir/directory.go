@@ -156,7 +156,9 @@ func (d *Directory) checkBegun() error {
 func (d *Directory) migrate(log *slog.Logger) error {
 	id := d.Identity()
 	o := migrate.Options{
-		FS: d.files, Dir: d.dir, Logger: cmp.Or(log, slog.New(slog.DiscardHandler)),
+		FS:     d.files,
+		Dir:    d.dir,
+		Logger: cmp.Or(log, slog.New(slog.DiscardHandler)),
 		Commit: func() error {
 			id.Version = migratedVersion
 			return d.write(id)

@@ -140,8 +140,14 @@ func (d *decoder) expiry() stream.Expiry {
 // the limit of depth counts from the migrated fork on.
 func (d *decoder) fork() *stream.Fork {
 	f := &stream.Fork{
-		Source: stream.Name(d.string()), SourceID: d.Uvarint(), At: d.Uvarint(), Depth: 1,
-		Requested: stream.Offset{Position: d.Uvarint()}, Sub: d.Uvarint(), Inherits: d.Uvarint() != 0, Ref: d.string(),
+		Source:    stream.Name(d.string()),
+		SourceID:  d.Uvarint(),
+		At:        d.Uvarint(),
+		Depth:     1,
+		Requested: stream.Offset{Position: d.Uvarint()},
+		Sub:       d.Uvarint(),
+		Inherits:  d.Uvarint() != 0,
+		Ref:       d.string(),
 	}
 	if f.Requested.Position != stream.CurrentTail {
 		f.Requested.Incarnation = stream.LegacyIncarnation

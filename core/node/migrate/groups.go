@@ -75,8 +75,11 @@ func groupFolder(o *Options, id uint32) string {
 
 func openJournal(files vfs.FS, dir string, segmentBytes int64) (*raftlog.Set, error) {
 	return raftlog.Open(journal.Options{
-		FS: files, Dir: path.Join(dir, journalDir), Shards: 1, SegmentBytes: segmentBytes,
-		OnFatal: func(error) {}, // the write that failed returns the error
+		FS:           files,
+		Dir:          path.Join(dir, journalDir),
+		Shards:       1,
+		SegmentBytes: segmentBytes,
+		OnFatal:      func(error) {}, // the write that failed returns the error
 	})
 }
 

@@ -107,10 +107,16 @@ func Open(store objstore.Store, o Options) (*Cache, error) {
 		o.Memory = DefaultMemory
 	}
 	c := &Cache{
-		store: store, budget: o.Memory, window: min(max(o.Memory/6/chunkBytes, 1), maxWindow),
-		windows: make(map[chunk]*window), lru: newSLRU[*window](o.Memory), readers: make(map[*reader]bool),
-		lookups: make(map[subject]*lookup),
-		sizes:   make(map[string]int64), triggers: make(map[chunk]trigger), carried: make(map[string]int64),
+		store:    store,
+		budget:   o.Memory,
+		window:   min(max(o.Memory/6/chunkBytes, 1), maxWindow),
+		windows:  make(map[chunk]*window),
+		lru:      newSLRU[*window](o.Memory),
+		readers:  make(map[*reader]bool),
+		lookups:  make(map[subject]*lookup),
+		sizes:    make(map[string]int64),
+		triggers: make(map[chunk]trigger),
+		carried:  make(map[string]int64),
 	}
 	c.hedges.credit = hedgeFirst * hedgeOneIn
 	c.buffers.largest = c.window*chunkBytes + padding

@@ -54,8 +54,14 @@ func (c *Cache) request(ctx context.Context, first chunk, chunks int64, ahead bo
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	w := &window{
-		first: first, chunks: chunksOf(length), length: length, sized: sized,
-		cancel: cancel, joined: make(chan struct{}, 1), loaded: make(chan struct{}), size: space,
+		first:  first,
+		chunks: chunksOf(length),
+		length: length,
+		sized:  sized,
+		cancel: cancel,
+		joined: make(chan struct{}, 1),
+		loaded: make(chan struct{}),
+		size:   space,
 	}
 	for n := range w.chunks {
 		c.windows[first.plus(n)] = w

@@ -84,9 +84,15 @@ func NewMirror(o MirrorOptions) *Mirror {
 	o.MaxObject = cmp.Or(o.MaxObject, DefaultMaxObject)
 	o.Fetches = cmp.Or(o.Fetches, maxFetches)
 	m := &Mirror{
-		options: o, sources: sources{peers: o.Peers}, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
-		kick: make(chan struct{}, 1), retry: make(chan struct{}, 1), results: make(chan fetchResult, o.Fetches),
-		dirty: make(map[string]bool), groups: make(map[string]*inventory), unseen: make(map[string]bool),
+		options: o,
+		sources: sources{peers: o.Peers},
+		log:     cmp.Or(o.Logger, slog.New(slog.DiscardHandler)),
+		kick:    make(chan struct{}, 1),
+		retry:   make(chan struct{}, 1),
+		results: make(chan fetchResult, o.Fetches),
+		dirty:   make(map[string]bool),
+		groups:  make(map[string]*inventory),
+		unseen:  make(map[string]bool),
 	}
 	m.initial = o.Catalog.Prefixes()
 	for _, prefix := range m.initial {

@@ -70,7 +70,11 @@ func New(o Options) *Store {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Store{
-		local: o.Local, distant: o.Distant, remote: o.Remote, peers: o.Peers, log: o.Logger,
+		local:      o.Local,
+		distant:    o.Distant,
+		remote:     o.Remote,
+		peers:      o.Peers,
+		log:        o.Logger,
 		sources:    sources{peers: o.Peers},
 		locks:      keyLocks{byKey: make(map[string]*keyLock)},
 		background: make(chan struct{}, maxBackground),

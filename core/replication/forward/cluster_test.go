@@ -62,12 +62,17 @@ func (c *cluster) open(id string, initialVoters []string) *host {
 	questions := forward.NewReadIndex(h, calls)
 	var err error
 	h.local, err = raftgroup.Open(raftgroup.Options{
-		NodeID: id, Bootstrap: initialVoters, Transport: c.net.Transport(id, 0), Timers: raftgroup.TimersFor(1),
+		NodeID:    id,
+		Bootstrap: initialVoters,
+		Transport: c.net.Transport(id, 0),
+		Timers:    raftgroup.TimersFor(1),
 		Verify: func(ctx context.Context, term uint64, others []string, need int) error {
 			return questions.Verify(ctx, 0, term, others, need)
 		},
 		Committed: func() { time.Sleep(time.Duration(h.beforeApply.Load())) },
-		Observer:  h, Logger: slog.New(slog.DiscardHandler), OnFatal: func(err error) { c.t.Error(err) },
+		Observer:  h,
+		Logger:    slog.New(slog.DiscardHandler),
+		OnFatal:   func(err error) { c.t.Error(err) },
 	})
 	if err != nil {
 		c.t.Fatal(err)

@@ -179,11 +179,17 @@ func decodeQuery(b []byte) (q groupQuery, err error) {
 	}
 	number := func(i int) uint64 { return binary.LittleEndian.Uint64(b[1+8*i:]) }
 	q.Query = Query{
-		Name: stream.Name(b[queryBytes-groupBytes:]), Max: number(0),
-		From: stream.Offset{Position: number(1), Incarnation: number(2)}, ID: number(3),
-		Now: b[0]&queryNow != 0, Renew: b[0]&queryRenew != 0, RecordEnd: b[0]&queryRecordEnd != 0,
-		Cold: b[0]&queryCold != 0, Seek: SeekBy(b[0] / querySeek % 4), Records: b[0]&queryRecords != 0,
-		Touched: b[0]&queryTouched != 0,
+		Name:      stream.Name(b[queryBytes-groupBytes:]),
+		Max:       number(0),
+		From:      stream.Offset{Position: number(1), Incarnation: number(2)},
+		ID:        number(3),
+		Now:       b[0]&queryNow != 0,
+		Renew:     b[0]&queryRenew != 0,
+		RecordEnd: b[0]&queryRecordEnd != 0,
+		Cold:      b[0]&queryCold != 0,
+		Seek:      SeekBy(b[0] / querySeek % 4),
+		Records:   b[0]&queryRecords != 0,
+		Touched:   b[0]&queryTouched != 0,
 	}
 	return q, nil
 }

@@ -188,11 +188,31 @@ func Open(o Options) (*Engine, error) {
 func (e *Engine) nodeOptions() raftnode.Options {
 	o := &e.options
 	n := raftnode.Options{
-		Group: o.Group, NodeID: o.NodeID, Logs: o.Logs, Stable: o.Stable, Snapshots: o.Snapshots, Transport: o.Transport, Bootstrap: o.Bootstrap,
-		Pacer: o.Pacer, Timers: o.Timers, Elections: o.Elections, Verify: o.Verify, TrailingLogs: o.TrailingLogs, TrailingBytes: o.TrailingBytes,
-		LeaderChanged: o.LeaderChanged, Silent: o.Silent, Logger: o.Logger, Violations: o.Violations, OnFatal: o.OnFatal, Seam: e.seam,
-		Machine: &machine{engine: e}, Dropping: e.dropping.Load, Led: e.leadershipChanged,
-		Closing: e.closing, Drain: func() { e.cancel(); e.batcher.Close() }, Stopped: e.replica.LeaveCache,
+		Group:         o.Group,
+		NodeID:        o.NodeID,
+		Logs:          o.Logs,
+		Stable:        o.Stable,
+		Snapshots:     o.Snapshots,
+		Transport:     o.Transport,
+		Bootstrap:     o.Bootstrap,
+		Pacer:         o.Pacer,
+		Timers:        o.Timers,
+		Elections:     o.Elections,
+		Verify:        o.Verify,
+		TrailingLogs:  o.TrailingLogs,
+		TrailingBytes: o.TrailingBytes,
+		LeaderChanged: o.LeaderChanged,
+		Silent:        o.Silent,
+		Logger:        o.Logger,
+		Violations:    o.Violations,
+		OnFatal:       o.OnFatal,
+		Seam:          e.seam,
+		Machine:       &machine{engine: e},
+		Dropping:      e.dropping.Load,
+		Led:           e.leadershipChanged,
+		Closing:       e.closing,
+		Drain:         func() { e.cancel(); e.batcher.Close() },
+		Stopped:       e.replica.LeaveCache,
 	}
 	if o.FirstCommand != nil {
 		n.FirstEntry = e.firstEntry

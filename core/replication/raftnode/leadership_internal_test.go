@@ -17,10 +17,20 @@ func TestLateNotificationsDoNotStartATermTwice(t *testing.T) {
 		store := raft.NewInmemStore()
 		_, transport := raft.NewInmemTransport("1")
 		e := New(Options{
-			NodeID: "1", Bootstrap: []string{"1"}, Logs: store, Stable: store, Snapshots: raft.NewInmemSnapshotStore(), Transport: transport,
-			Timers:   Timers{Heartbeat: 2 * time.Second, Election: 2 * time.Second, Lease: time.Second, Commit: time.Second},
-			Dropping: func() bool { return false }, Led: func(bool) {}, Closing: t.Context(), Drain: func() {}, Stopped: func() {},
-			Logger: slog.New(slog.DiscardHandler), OnFatal: func(err error) { t.Error(err) },
+			NodeID:    "1",
+			Bootstrap: []string{"1"},
+			Logs:      store,
+			Stable:    store,
+			Snapshots: raft.NewInmemSnapshotStore(),
+			Transport: transport,
+			Timers:    Timers{Heartbeat: 2 * time.Second, Election: 2 * time.Second, Lease: time.Second, Commit: time.Second},
+			Dropping:  func() bool { return false },
+			Led:       func(bool) {},
+			Closing:   t.Context(),
+			Drain:     func() {},
+			Stopped:   func() {},
+			Logger:    slog.New(slog.DiscardHandler),
+			OnFatal:   func(err error) { t.Error(err) },
 		})
 		if err := e.Start(nil); err != nil {
 			t.Fatal(err)

@@ -108,7 +108,10 @@ func (o *Options) config() *raft.Config {
 // newLogger returns a logger that forwards Raft's errors to slog, line by line.
 func newLogger(to *slog.Logger) hclog.Logger {
 	return hclog.New(&hclog.LoggerOptions{
-		Name: "raft", Level: hclog.Error, Output: lineWriter{to}, DisableTime: true,
+		Name:        "raft",
+		Level:       hclog.Error,
+		Output:      lineWriter{to},
+		DisableTime: true,
 	})
 }
 

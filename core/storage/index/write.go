@@ -68,8 +68,11 @@ func (s *Store) syncParent() error {
 func writeRows(to io.Writer, rows int, fill func(add func(key, value []byte) error) error, job *pacer.Job) (size int64, err error) {
 	// This format has a checksum in its footer. Its writer keeps no channel in a pool, which testing/synctest would refuse.
 	options := sstable.WriterOptions{
-		TableFormat: sstable.TableFormatPebblev6, Compression: sstable.SnappyCompression, DisableValueBlocks: true,
-		BlockSize: 4 << 10, IndexBlockSize: 16 << 10,
+		TableFormat:        sstable.TableFormatPebblev6,
+		Compression:        sstable.SnappyCompression,
+		DisableValueBlocks: true,
+		BlockSize:          4 << 10,
+		IndexBlockSize:     16 << 10,
 	}
 	out := &writable{to: bufio.NewWriterSize(to, min(4<<10+rowBytes*rows, 256<<10))}
 	options.FilterPolicy = filter

@@ -77,8 +77,14 @@ var errTooManyDeletes = errors.New("the deleted rows do not fit into memory")
 
 func newSelection(source Source, kept *result, pass, passes uint64) *selection {
 	return &selection{
-		source: source, kept: kept, pass: pass, passes: passes,
-		rows: map[rowID]*row{}, fields: map[field]struct{}{}, types: map[string]bool{}, controls: map[string]bool{},
+		source:   source,
+		kept:     kept,
+		pass:     pass,
+		passes:   passes,
+		rows:     map[rowID]*row{},
+		fields:   map[field]struct{}{},
+		types:    map[string]bool{},
+		controls: map[string]bool{},
 	}
 }
 

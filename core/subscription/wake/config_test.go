@@ -41,8 +41,12 @@ func TestNormaliseRefuses(t *testing.T) {
 // The hash is compared with stored ones: it must not change between versions.
 func TestHashIsStable(t *testing.T) {
 	c, err := wake.Config{
-		Type: wake.Webhook, Pattern: "/events/**/", Streams: []string{"b", "/a", "b"},
-		WebhookURL: "https://worker.example/hook", WakeStream: "ignored", Description: "d",
+		Type:        wake.Webhook,
+		Pattern:     "/events/**/",
+		Streams:     []string{"b", "/a", "b"},
+		WebhookURL:  "https://worker.example/hook",
+		WakeStream:  "ignored",
+		Description: "d",
 	}.Normalise()
 	if err != nil {
 		t.Fatal(err)

@@ -29,8 +29,12 @@ func TestGoldenSubscription(t *testing.T) {
 	s := wake.Subscription{
 		ID: "sub-1", Base: "https://server.example/v1/stream/__ds", Hash: "0a1b", Created: 1778324210000, Links: 2,
 		Config: wake.Config{
-			Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook",
-			WakeStream: "wake/pool", LeaseTTL: 30_000, Description: "event processor",
+			Type:        wake.Webhook,
+			Pattern:     "events/*",
+			WebhookURL:  "https://worker.example/hook",
+			WakeStream:  "wake/pool",
+			LeaseTTL:    30_000,
+			Description: "event processor",
 		},
 		Generation: 7, Phase: wake.Waking, WakeID: "w_ABC", Trigger: "events/a", Holder: "worker-1",
 		Deadline: 1778324240000, Attempts: 3, NextAttempt: 1778324214000,

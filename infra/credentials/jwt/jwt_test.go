@@ -114,8 +114,12 @@ func (s signer) sign(t testing.TB, claims map[string]any) string {
 
 func (p *provider) issuer(changes ...func(*jwt.Options)) *jwt.Issuer {
 	o := jwt.Options{
-		Issuer: p.URL, Audiences: []string{"streams"}, Subject: "sub", Groups: "realm.groups", Leeway: 10 * time.Second,
-		Log: slog.New(slog.DiscardHandler),
+		Issuer:    p.URL,
+		Audiences: []string{"streams"},
+		Subject:   "sub",
+		Groups:    "realm.groups",
+		Leeway:    10 * time.Second,
+		Log:       slog.New(slog.DiscardHandler),
 	}
 	for _, change := range changes {
 		change(&o)

@@ -22,12 +22,19 @@ type Span struct {
 
 func read(s *spans.Span, about map[string]string) Span {
 	return Span{
-		Trace: hex.EncodeToString(s.TraceId), ID: hex.EncodeToString(s.SpanId), Parent: hex.EncodeToString(s.ParentSpanId),
-		Name: s.Name, Kind: s.Kind.String(), State: s.TraceState,
-		Service: about["service.name"], Instance: about["service.instance.id"],
-		Failed: s.Status.GetCode() == spans.Status_STATUS_CODE_ERROR,
-		Began:  s.StartTimeUnixNano, Ended: s.EndTimeUnixNano,
-		Attributes: attributeStrings(s.Attributes), Links: ids(s.Links),
+		Trace:      hex.EncodeToString(s.TraceId),
+		ID:         hex.EncodeToString(s.SpanId),
+		Parent:     hex.EncodeToString(s.ParentSpanId),
+		Name:       s.Name,
+		Kind:       s.Kind.String(),
+		State:      s.TraceState,
+		Service:    about["service.name"],
+		Instance:   about["service.instance.id"],
+		Failed:     s.Status.GetCode() == spans.Status_STATUS_CODE_ERROR,
+		Began:      s.StartTimeUnixNano,
+		Ended:      s.EndTimeUnixNano,
+		Attributes: attributeStrings(s.Attributes),
+		Links:      ids(s.Links),
 	}
 }
 

@@ -66,7 +66,11 @@ func (t tracer) Begin(ctx context.Context, name string, of []port.Context) (cont
 func remote(c port.Context) trace.SpanContext {
 	state, _ := trace.ParseTraceState(c.State) // one that cannot be read is left out
 	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: c.Trace, SpanID: c.Span, TraceFlags: trace.TraceFlags(c.Flags), TraceState: state, Remote: true,
+		TraceID:    c.Trace,
+		SpanID:     c.Span,
+		TraceFlags: trace.TraceFlags(c.Flags),
+		TraceState: state,
+		Remote:     true,
 	})
 }
 

@@ -42,8 +42,13 @@ type exchange struct {
 func segmentOf(s sdktrace.ReadOnlySpan) segment {
 	id, rest := s.SpanContext().TraceID().String(), map[attribute.Key]any{}
 	d := segment{
-		Name: s.Name(), Type: "subsegment", Trace: "1-" + id[:8] + "-" + id[8:], ID: s.SpanContext().SpanID().String(),
-		Start: seconds(s.StartTime()), End: seconds(s.EndTime()), Fault: s.Status().Code == codes.Error,
+		Name:     s.Name(),
+		Type:     "subsegment",
+		Trace:    "1-" + id[:8] + "-" + id[8:],
+		ID:       s.SpanContext().SpanID().String(),
+		Start:    seconds(s.StartTime()),
+		End:      seconds(s.EndTime()),
+		Fault:    s.Status().Code == codes.Error,
 		Metadata: map[string]map[attribute.Key]any{"default": rest},
 	}
 	if s.Parent().IsValid() {

@@ -61,8 +61,14 @@ func (t *Transport) Group(id uint32) *Group {
 		return g
 	}
 	g := &Group{
-		t: t, id: id, created: time.Now(), consumer: make(chan raft.RPC, groupQueue), pending: make(chan pendingRPC, groupQueue),
-		responses: make(chan raft.RPCResponse, groupQueue), done: make(chan struct{}), answered: make(chan struct{}),
+		t:         t,
+		id:        id,
+		created:   time.Now(),
+		consumer:  make(chan raft.RPC, groupQueue),
+		pending:   make(chan pendingRPC, groupQueue),
+		responses: make(chan raft.RPCResponse, groupQueue),
+		done:      make(chan struct{}),
+		answered:  make(chan struct{}),
 	}
 	g.source = wholeEntries()
 	g.active, g.quit = context.WithCancel(context.Background())

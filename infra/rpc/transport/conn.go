@@ -51,8 +51,15 @@ type Conn struct {
 
 func newConn(o *opened, tick time.Duration, shortOfCPU func() bool) *Conn {
 	c := &Conn{
-		net: o.conn, base: o.base, dialed: o.dialed, peer: o.peer, class: o.class,
-		out: newOutbox(), pending: newPending(), windows: newWindows(), handoff: make(chan struct{}, 1),
+		net:     o.conn,
+		base:    o.base,
+		dialed:  o.dialed,
+		peer:    o.peer,
+		class:   o.class,
+		out:     newOutbox(),
+		pending: newPending(),
+		windows: newWindows(),
+		handoff: make(chan struct{}, 1),
 	}
 	c.base.startBuffering()
 	if o.compresses() {

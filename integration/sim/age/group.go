@@ -169,7 +169,13 @@ func (g *group) checkpoint(ctx context.Context, root *manifest.Writer) error {
 		return err
 	}
 	return root.Write(ctx, manifest.Root{
-		Term: term, Applied: cut.Next().Index, Cut: cut.Time(), State: cut.State(), Streams: cut.Streams(),
-		Tables: []manifest.Table{table}, Full: g.now.UnixMilli(), Stopped: true,
+		Term:    term,
+		Applied: cut.Next().Index,
+		Cut:     cut.Time(),
+		State:   cut.State(),
+		Streams: cut.Streams(),
+		Tables:  []manifest.Table{table},
+		Full:    g.now.UnixMilli(),
+		Stopped: true,
 	})
 }

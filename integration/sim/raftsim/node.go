@@ -53,7 +53,13 @@ type node struct {
 func (g *Group) Run(ctx context.Context, p Process) error {
 	running, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	logs, err := raftlog.Open(journal.Options{FS: p.FS, Dir: datadir.JournalPath(p.Dir), Shards: 1, SegmentBytes: g.options.SegmentBytes, OnFatal: fail})
+	logs, err := raftlog.Open(journal.Options{
+		FS:           p.FS,
+		Dir:          datadir.JournalPath(p.Dir),
+		Shards:       1,
+		SegmentBytes: g.options.SegmentBytes,
+		OnFatal:      fail,
+	})
 	if err != nil {
 		return err
 	}
@@ -99,8 +105,11 @@ func (n *node) listen() error {
 		Identity: func() transport.PeerIdentity {
 			return transport.PeerIdentity{Cluster: "raftsim", Node: n.ID, Disk: n.ID}
 		},
-		Admit:    func(transport.PeerIdentity, transport.Class) error { return nil },
-		Listener: listener, Dial: n.Dial, Logger: n.Logger, Uncompressed: true,
+		Admit:        func(transport.PeerIdentity, transport.Class) error { return nil },
+		Listener:     listener,
+		Dial:         n.Dial,
+		Logger:       n.Logger,
+		Uncompressed: true,
 	})
 	return err
 }
@@ -111,9 +120,20 @@ func (n *node) open(messages raftgroup.Transport, fail func(error)) error {
 		return err
 	}
 	o := raftgroup.Options{
-		NodeID: n.ID, Logs: n.log, Stable: n.log, Snapshots: raftgroup.NewSnapshots(snapshots), Transport: messages, Seam: n.Seam,
-		Timers: raftgroup.TimersFor(1), TrailingLogs: n.group.trailingLogs, Reserve: n.log.Reserve, Verify: n.verify,
-		Observer: n, Logger: n.Logger, Violations: invariants.NewViolations(n.Logger), OnFatal: fail,
+		NodeID:       n.ID,
+		Logs:         n.log,
+		Stable:       n.log,
+		Snapshots:    raftgroup.NewSnapshots(snapshots),
+		Transport:    messages,
+		Seam:         n.Seam,
+		Timers:       raftgroup.TimersFor(1),
+		TrailingLogs: n.group.trailingLogs,
+		Reserve:      n.log.Reserve,
+		Verify:       n.verify,
+		Observer:     n,
+		Logger:       n.Logger,
+		Violations:   invariants.NewViolations(n.Logger),
+		OnFatal:      fail,
 	}
 	if first := n.group.ids[:minVoters]; slices.Contains(first, n.ID) {
 		o.Bootstrap = first

@@ -38,8 +38,12 @@ func nodeWith(t *testing.T, key string, content []byte, other peer) *Node {
 		t.Fatal(err)
 	}
 	store := heal.New(heal.Options{
-		Local: disk, Remote: other, Peers: func(string) []string { return []string{"b"} },
-		MaxObject: 1 << 20, Report: func(string, heal.Finding) {}, Log: slog.New(slog.DiscardHandler),
+		Local:     disk,
+		Remote:    other,
+		Peers:     func(string) []string { return []string{"b"} },
+		MaxObject: 1 << 20,
+		Report:    func(string, heal.Finding) {},
+		Log:       slog.New(slog.DiscardHandler),
 	})
 	t.Cleanup(store.Close)
 	return New(Options{Objects: store})

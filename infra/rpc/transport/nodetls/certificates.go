@@ -140,7 +140,9 @@ func (b *bundle) verify(chain []*x509.Certificate) error {
 		return errNoPeerCertificate
 	}
 	o := x509.VerifyOptions{
-		Roots: b.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
+		Roots:         b.roots,
+		Intermediates: x509.NewCertPool(),
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
