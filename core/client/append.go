@@ -15,7 +15,7 @@ import (
 type AppendOptions struct {
 	ContentType string // must be the stream's
 	Seq         string // Stream-Seq, greater than that of any append before; empty: none
-	Close       bool   // these are the last bytes
+	Close       bool   // close the stream after these bytes
 }
 
 func (o AppendOptions) header() http.Header {
@@ -51,7 +51,7 @@ type Producer struct {
 	contentType string
 	epoch, seq  uint64
 	unsettled   error // an append whose outcome will never be known; nothing may follow it
-	doubt       doubt // of seq
+	doubt       doubt // refused appends that may have used seq
 }
 
 // doubt describes the refused appends that may have used a sequence number all the same.
@@ -93,7 +93,8 @@ func (p *Producer) Append(ctx context.Context, body []byte) (tail Offset, err er
 		return "", p.unsettled
 	case err == nil:
 		p.seq, p.doubt = p.seq+1, doubt{}
-	case !ok || refused.temporary() || refused.Status == http.StatusSeeOther: // a 303 may follow a write
+	case !ok || refused.temporary() || refused.Status == http.StatusSeeOther:
+		// A 303 may follow a write.
 		p.unsettled = err
 	case r.Retried || refused.mayFollowDelivery():
 		p.doubt = doubt{cause: err, body: sha256.Sum256(body), several: p.doubt.hasOther(body)}
@@ -112,7 +113,7 @@ type Sequence struct {
 
 // Receipt describes the outcome of AppendOnce.
 type Receipt struct {
-	Next      Offset // after the producer's newest append
+	Next      Offset // offset after the producer's newest append
 	Duplicate bool   // the server already had these sequence numbers, and stored nothing
 	Highest   uint64 // highest sequence number that the server has accepted
 	Retried   bool   // an earlier attempt failed, and may have been stored. Also set with an error

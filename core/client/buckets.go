@@ -161,7 +161,7 @@ type Listed struct {
 	Size        int64  `json:"size"` // in bytes
 	Next        Offset `json:"next_offset"`
 	CreatedMS   int64  `json:"created_at_ms"`
-	Identity    string `json:"identity,omitempty"` // as in Info
+	Identity    string `json:"identity,omitempty"` // see Info.Identity
 
 	// Attributes is "{}" for a stream without any. It is empty if they are unknown: without Bucket.WithAttributes, without
 	// the permission to read the stream, and from a server before 0.4.

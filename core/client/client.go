@@ -44,8 +44,8 @@ type Offset string
 
 // Offsets that are valid in every stream.
 const (
-	Start Offset = "-1"  // before the first byte
-	Now   Offset = "now" // after the last byte, whichever that is when the request arrives
+	Start Offset = "-1"  // offset before the first byte
+	Now   Offset = "now" // the stream's tail at the time the request arrives
 )
 
 // Options adjusts a Stream. Its zero value is ready for use.
@@ -72,7 +72,7 @@ const DefaultMaxBatch = 256 << 20
 
 // Stream is a client of one stream. Its methods may be called concurrently.
 type Stream struct {
-	url       *url.URL // without a token, because errors name it
+	url       *url.URL // stream URL without a token, because errors name it
 	short     bool     // url is a short URL, even if the path of its proxy looks like a root
 	token     *credential
 	http      *http.Client

@@ -17,16 +17,18 @@ func (i Info) ETag() string { return i.Header.Get(headerETag) }
 // Condition describes a compare-and-append.
 type Condition struct {
 	AppendOptions
-	ETag string // that the stream must have: from Head, or from the last AppendIf
+	ETag string // ETag that the stream must have: from Head, or from the last AppendIf
 	// Sequence makes the append safe to repeat. If it is nil, the append is sent once, and an error is as in Append.
 	Sequence *Sequence
 }
 
 // Outcome describes an append of AppendIf or of a transaction.
 type Outcome struct {
-	Next      Offset `json:"stream_next_offset"`
-	ETag      string `json:"etag"` // of the stream after the append; may be empty for a duplicate, or without a condition
-	Duplicate bool   `json:"-"`    // the server already had the sequence numbers, and stored nothing
+	Next Offset `json:"stream_next_offset"`
+	// ETag is the stream's ETag after the append. It may be empty for a duplicate, or without a condition.
+	ETag string `json:"etag"`
+	// Duplicate reports that the server already had the sequence numbers, and stored nothing.
+	Duplicate bool `json:"-"`
 }
 
 // AppendIf appends body if the stream has not changed. Otherwise the error matches ErrPrecondition.

@@ -16,9 +16,10 @@ import (
 
 // Sentinels that an *Error matches with errors.Is.
 var (
-	ErrNotFound = errors.New("stream does not exist")             // 404
-	ErrGone     = errors.New("stream or offset is gone")          // 410
-	ErrConflict = errors.New("conflict")                          // 409, also when ErrClosed or ErrGap matches
+	ErrNotFound = errors.New("stream does not exist")    // 404
+	ErrGone     = errors.New("stream or offset is gone") // 410
+	// ErrConflict matches 409, also when ErrClosed or ErrGap matches.
+	ErrConflict = errors.New("conflict")
 	ErrClosed   = errors.New("stream is closed")                  // 409 with Stream-Closed
 	ErrGap      = errors.New("producer sequence has a gap")       // 409 with Producer-Expected-Seq
 	ErrFenced   = errors.New("a newer producer epoch is at work") // 403 with Producer-Epoch
@@ -44,14 +45,14 @@ type Error struct {
 	Op         string // the operation: create, append, ...
 	URL        string
 	Status     int
-	Title      string        // of the problem document, or the status text
-	Detail     string        // of the problem document, or a short plain body; may be empty
+	Title      string        // title of the problem document, or the status text
+	Detail     string        // problem document's detail, or a short plain body; may be empty
 	RetryAfter time.Duration // 0: the server did not say
 	Next       Offset        // tail of the stream, if reported
 	Closed     bool          // Stream-Closed was set
 	Epoch      string        // Producer-Epoch in force, if reported
 	Expected   string        // Producer-Expected-Seq, if reported
-	Code       string        // of an Ursula problem document, such as "stream-closed"; may be empty
+	Code       string        // Ursula problem code, such as "stream-closed"; may be empty
 }
 
 // Error describes the request and the reason for its refusal in one line.

@@ -25,7 +25,7 @@ type fake struct {
 	requests  []string       // method and query of each
 	cut       func(int) int  // bytes that answer n may have, negative: all
 	refuse    []http.Handler // answers to the first requests, nil: the real one
-	lastSeq   int            // of the one producer
+	lastSeq   int            // last sequence number of the only producer
 }
 
 func serve(t *testing.T, f *fake) *Stream {

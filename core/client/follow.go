@@ -40,7 +40,7 @@ func (b *Bucket) Follow(ctx context.Context, from map[string]Offset) iter.Seq2[U
 //
 // Invariant: exactly the bytes before at have been yielded.
 type listFollower struct {
-	at    map[string]Offset // of the streams that are still followed
+	at    map[string]Offset // offsets of the streams that are still followed
 	types map[string]string
 	yield func(Update, error) bool
 }
@@ -102,7 +102,8 @@ func (f *listFollower) handle(e event) error {
 type Change struct {
 	Listed  // the stream's new state; its last one if it is deleted
 	Deleted bool
-	Current bool // a marker without a stream: all streams that existed when the client connected have been reported
+	// Current is set in a marker without a stream: all streams that existed when the client connected have been reported.
+	Current bool
 }
 
 // Watch reports the streams whose names begin with prefix, and then each one that is created, grows, is closed or is deleted.

@@ -20,7 +20,8 @@ func (b *Bucket) Linked(ctx context.Context, prefix string) (paths []string, err
 	if err != nil {
 		return nil, err
 	}
-	body, _ := json.Marshal(map[string]string{"type": "pull-wake", "pattern": pattern, "wake_stream": id}) // strings never fail
+	// Marshaling strings never fails.
+	body, _ := json.Marshal(map[string]string{"type": "pull-wake", "pattern": pattern, "wake_stream": id})
 	var subscription struct{ Streams []struct{ Path string } }
 	r := request{op: "list by subscription", method: http.MethodPut, header: http.Header{headerContentType: {"application/json"}}}
 	r.document = objectWith("streams", "subscription_id")

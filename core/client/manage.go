@@ -13,10 +13,11 @@ type Info struct {
 	ContentType string
 	Next        Offset // tail: where the next byte will be
 	Closed      bool
-	TTL         string      // seconds; empty if unset
-	ExpiresAt   string      // RFC 3339; empty if unset
-	Identity    string      // distinguishes streams that have had the same name; empty if the server shows none
-	Header      http.Header // all response headers
+	TTL         string // seconds; empty if unset
+	ExpiresAt   string // RFC 3339; empty if unset
+	// Identity distinguishes streams that have had the same name. It is empty if the server shows none.
+	Identity string
+	Header   http.Header // all response headers
 }
 
 func infoOf(h http.Header) Info {

@@ -88,7 +88,8 @@ func TestTheTransportFailuresOfTheTableAreRetried(t *testing.T) {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			switch c.Name {
 			case "timeout":
-				_, _ = new(bytes.Buffer).ReadFrom(r.Body) // only then does the server notice that the client has left
+				// The server notices that the client has left only after it has read the body.
+				_, _ = new(bytes.Buffer).ReadFrom(r.Body)
 				<-r.Context().Done()
 			case "body-cut":
 				w.Header().Set(headerNext, "1")

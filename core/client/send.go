@@ -16,14 +16,15 @@ import (
 
 // request is one HTTP request to the stream.
 type request struct {
-	op     string // for errors
+	op     string // operation name, for errors
 	method string
 	query  url.Values
 	header http.Header
 	body   io.Reader
 
-	confirms func(*http.Response) bool // recognises the server's answer among those of status 2xx; nil is hasOffset
-	document func([]byte) bool         // recognises its body instead, in doJSON
+	// confirms recognises the server's response among those of status 2xx. Nil means hasOffset.
+	confirms func(*http.Response) bool
+	document func([]byte) bool // recognises its body instead, in doJSON
 }
 
 // send sends r once. It returns the server's answer of status 2xx, whose body the caller closes, or an error.
@@ -59,7 +60,8 @@ func (s *Stream) send(ctx context.Context, r request) (*http.Response, error) {
 
 // do sends a request with the token, and once more with a new one if that has expired. A 401 has changed nothing.
 func (s *Stream) do(req *http.Request) (*http.Response, error) {
-	if s.token.renew != nil && s.token.current() == "" { // a list of streams would get 200, and a refusal for each
+	if s.token.renew != nil && s.token.current() == "" {
+		// A list of streams would get 200, and a refusal for each.
 		if err := s.token.replace(req.Context(), ""); err != nil {
 			return nil, fmt.Errorf("get a token: %w", err)
 		}

@@ -16,11 +16,11 @@ import (
 // Permission is what a signed URL grants.
 type Permission struct {
 	Bucket  string        // empty is BuiltIn
-	Name    string        // of the stream, without percent-encoding
+	Name    string        // stream name, without percent-encoding
 	Prefix  bool          // Name is the beginning of the names of many streams
 	May     []string      // read, append, create, delete; empty is read
 	For     time.Duration // how long the URL is valid
-	Subject string        // of the holder, for the server's log and limits; may be empty
+	Subject string        // the URL's holder, for the server's log and limits; may be empty
 }
 
 // SignToken returns the token of a signed URL. secret is a line of the server's --url-key file.
@@ -102,7 +102,8 @@ func (c *credential) replace(ctx context.Context, refused string) error {
 		token = u.Query().Get("token")
 	}
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return errors.New("it is neither a token nor a signed URL") // no request could be sent with it, so no 401 would replace it
+		// No request could be sent with it, so no 401 would replace it.
+		return errors.New("it is neither a token nor a signed URL")
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

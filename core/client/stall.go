@@ -37,7 +37,7 @@ func (s *Stream) exchange(req *http.Request) (*http.Response, error) {
 // watchedBody is a response body whose timer runs only during Read, so that a slow consumer causes no timeout.
 type watchedBody struct {
 	io.ReadCloser
-	ctx    context.Context // of the request
+	ctx    context.Context // the request's context
 	cancel context.CancelCauseFunc
 	timer  *time.Timer
 }

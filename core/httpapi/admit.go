@@ -27,10 +27,12 @@ func (h *Handler) enter(response http.Header, r *http.Request) bool {
 
 // admitted is a request that has passed Handler.admit.
 type admitted struct {
-	target    target
-	static    func(http.ResponseWriter, *http.Request) error // serves a request that has no target
-	isChannel bool                                           // the request is for an awareness channel of the target
-	invalid   error                                          // validation error, reported only after the access policy has allowed the request
+	target target
+	static func(http.ResponseWriter, *http.Request) error // serves a request that has no target
+	// isChannel is set if the request is for an awareness channel of the target.
+	isChannel bool
+	// invalid is a validation error, reported only after the access policy has allowed the request.
+	invalid error
 }
 
 // admit runs the checks that precede the access policy. It does not block, and changes only the response's header.
@@ -52,9 +54,11 @@ func (h *Handler) admit(response http.Header, r *http.Request) (admitted, error)
 		return admitted{}, err
 	}
 	advertisePath(response, t)
-	isChannel := t.part == "" && t.name != "" && hasAwareness(r.URL.RawQuery) // on other routes, checkInputs refuses the parameter
+	// On other routes, checkInputs refuses the parameter.
+	isChannel := t.part == "" && t.name != "" && hasAwareness(r.URL.RawQuery)
 	if h.elsewhere != nil && (t.part != "" || t.name == "" || operation(r.Method) != access.Read || isChannel || asksForSnapshot(r.URL)) {
-		return admitted{}, store.ErrElsewhere // ServeHTTP forwards the request, whose body is still unread
+		// ServeHTTP forwards the request, whose body is still unread.
+		return admitted{}, store.ErrElsewhere
 	}
 	if isChannel {
 		return admitted{target: t, isChannel: true}, nil

@@ -208,7 +208,8 @@ func parseContentType(head http.Header) (string, error) {
 	if !isContentType(contentType) {
 		return "", fmt.Errorf("%w: Content-Type %.60q", errHeader, contentType)
 	}
-	for _, other := range head["Content-Type"][1:] { // some client libraries add their own after the application's header
+	// Some client libraries add their own after the application's header.
+	for _, other := range head["Content-Type"][1:] {
 		if stream.MediaType(other) != stream.MediaType(contentType) {
 			return "", fmt.Errorf("%w: Content-Type is given twice, as %.60q and %.60q", errHeader, contentType, other)
 		}

@@ -29,7 +29,7 @@ type asyncAppender struct {
 	prepared []*store.Append    // appends since the last Submit
 	posted   []async.Completion // awareness messages since the last Submit
 	wasPost  bool               // the last prepared request was an awareness message
-	free     sync.Pool          // of *asyncAppend
+	free     sync.Pool          // pool of *asyncAppend
 }
 
 // asyncAppend is an append between Prepare and Respond.

@@ -14,7 +14,8 @@ func annPosts(body string, headers ...string) string {
 func TestEventLoopsKeepAwarenessOutOfTheStream(t *testing.T) {
 	p := openPublicPort(t, true, "")
 	const origin = "Origin: https://app.example"
-	slow, _, _ := strings.Cut(p.expect(p.send(annPosts("1", origin)), 204), "Stream-Next-Offset") // looks up the stream
+	// This request looks up the stream.
+	slow, _, _ := strings.Cut(p.expect(p.send(annPosts("1", origin)), 204), "Stream-Next-Offset")
 	fast, _, _ := strings.Cut(p.expect(p.send(annPosts("2", origin)), 204), "Stream-Next-Offset")
 	if slow != fast {
 		t.Errorf("a goroutine answers %s, and a loop %s", slow, fast)

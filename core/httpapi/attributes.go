@@ -28,7 +28,8 @@ func (h *attributeHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		return h.auth.grantedRead(w, r, &t, func(w http.ResponseWriter) error { return h.get(w, r, t) })
-	case http.MethodPut: // attributes are set at creation, so changing them also needs the permission to create
+	case http.MethodPut:
+		// Attributes are set at creation, so changing them also needs the permission to create.
 		return h.auth.granted(r, access.Create, &t, func() error { return h.put(w, r, t) })
 	}
 	return notAllowed(w, "GET, HEAD, PUT, OPTIONS")
@@ -110,7 +111,8 @@ func parseAttributes(text []byte) ([]byte, error) {
 	if len(text) > stream.MaxAttributes {
 		return nil, errLongAttributes
 	}
-	if _, err := stream.FrameJSON(nil, text, true); err != nil { // stricter than encoding/json, e.g. on nesting depth
+	// FrameJSON is stricter than encoding/json, e.g. on nesting depth.
+	if _, err := stream.FrameJSON(nil, text, true); err != nil {
 		return nil, fmt.Errorf("%w: %v", errAttributes, err)
 	}
 	known, err := decodeAttributes(text)
@@ -133,7 +135,8 @@ func parseAttributes(text []byte) ([]byte, error) {
 }
 
 func decodeAttributes(text []byte) (known knownAttributes, err error) {
-	var fields map[string]json.RawMessage // not a struct, whose field names would match in any case, e.g. "Title"
+	// This is not a struct, whose field names would match in any case, e.g. "Title".
+	var fields map[string]json.RawMessage
 	if err = decode(text, &fields); err != nil || fields == nil {
 		return known, errAttributes
 	}

@@ -104,7 +104,7 @@ type frameResult struct {
 	Closed      bool    `json:"stream_closed,omitempty"`
 	RecordStart *uint64 `json:"stream_record_start,omitempty"`
 	RecordNext  *uint64 `json:"stream_record_next,omitempty"`
-	ETag        string  `json:"etag,omitempty"` // only for a transaction's operation with if_match
+	ETag        string  `json:"etag,omitempty"` // set only for an operation with if_match
 	Code        string  `json:"error_code,omitempty"`
 	Error       string  `json:"error,omitempty"`
 

@@ -29,7 +29,8 @@ type body struct {
 	data []byte
 	mem  reservation
 
-	arrived []byte // if not nil, body.read uses these bytes instead of the request's Body; see arrivedBody
+	// If arrived is not nil, body.read uses it instead of the request's Body; see arrivedBody.
+	arrived []byte
 
 	// The following fields are set only for the body of an append. They avoid reading a large body in vain. Before
 	// memory is reserved for a body above smallBody, appender.precheck tests whether the append is certain to fail.

@@ -20,7 +20,8 @@ type bootstrap struct {
 	info     stream.Info
 	snapshot *store.Page // nil if there is none
 	updates  *store.Page
-	mem      reservation // memory for one store.Piece of each of the two pages, and for the write buffer
+	// mem reserves memory for one store.Piece of each of the two pages, and for the write buffer.
+	mem reservation
 }
 
 // size returns the combined size of the snapshot and the messages, in bytes.
@@ -91,8 +92,9 @@ const (
 
 // bootstrapForm is how a client wants a bootstrap to be encoded.
 type bootstrapForm struct {
-	gzip  bool // as application/gzip: proxies may decode a Content-Encoding, but leave this intact
-	lines bool // with JSON messages as the lines of one part
+	// gzip selects application/gzip. Proxies may decode a Content-Encoding, but leave this intact.
+	gzip  bool
+	lines bool // send JSON messages as the lines of one part
 }
 
 // parseBootstrapForm reads two parameters. Earlier releases ignore an unknown parameter but refuse
@@ -132,7 +134,8 @@ func (h *bootstrapHandler) findBootstrap(r *http.Request, t target) (b *bootstra
 // caller must release b, even after an error.
 func (h *bootstrapHandler) tryBootstrap(r *http.Request, name stream.Name, b *bootstrap) (err error) {
 	from := b.info.At(b.info.First)
-	if query := r.URL.Query(); query.Has("after") { // the client already has the data up to that offset, and needs no snapshot
+	if query := r.URL.Query(); query.Has("after") {
+		// The client already has the data up to that offset, and needs no snapshot.
 		b.info.Snapshot = nil
 		if from, err = stream.ParseOffset(query.Get("after")); err != nil {
 			return err
@@ -162,7 +165,8 @@ func (h *bootstrapHandler) loadBootstrap(ctx context.Context, b *bootstrap) erro
 	if err := b.mem.growTo(ctx, min(snapshot, h.pieceBytes)+min(updates, h.pieceBytes)+b.buffer()); err != nil {
 		return err
 	}
-	if b.snapshot == nil || b.snapshot.Loaded() || b.updates.Loaded() { // a goroutine would gain nothing
+	if b.snapshot == nil || b.snapshot.Loaded() || b.updates.Loaded() {
+		// A goroutine would gain nothing.
 		if err := b.loadSnapshot(ctx); err != nil {
 			return err
 		}

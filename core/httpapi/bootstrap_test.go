@@ -79,7 +79,8 @@ func TestBootstrapsThatAreRefused(t *testing.T) {
 // TestBootstrapOfAStreamThatIsMadeAgain meets the new one after it has found the old one.
 func TestBootstrapOfAStreamThatIsMadeAgain(t *testing.T) {
 	bootstrapMeetsANewStream(t, "old")
-	bootstrapMeetsANewStream(t, "") // the snapshot's offset, of position 0, also fits the new stream
+	// The snapshot's offset, of position 0, also fits the new stream.
+	bootstrapMeetsANewStream(t, "")
 }
 
 func bootstrapMeetsANewStream(t *testing.T, beforeSnapshot string) {

@@ -142,7 +142,8 @@ type bucketList struct {
 // listBuckets serves the list of all buckets that clients have created.
 func (h *bucketHandler) listBuckets(w http.ResponseWriter, r *http.Request, _ target) error {
 	return h.auth.grantedList(w, r, access.Manage, "*", func(w http.ResponseWriter, q listQuery) error {
-		return h.lists.serve(w, r, q.client, maxListed*listedBytes, func() (any, error) { // all buckets are read, whatever the limit
+		// All buckets are read, whatever the limit.
+		return h.lists.serve(w, r, q.client, maxListed*listedBytes, func() (any, error) {
 			all, err := h.buckets.List(r.Context(), q.prefix)
 			return pageOfBuckets(all, q), err
 		})
@@ -169,7 +170,7 @@ func pageOfBuckets(all []namespace.Bucket, q listQuery) bucketList {
 type listQuery struct {
 	prefix, after string
 	limit         int
-	client        string // whose limits the request counts against (access.Grant.Client)
+	client        string // client that the request is charged to (access.Grant.Client)
 }
 
 // maxListed is both the maximum and the default number of items in one response to a list request.
@@ -233,12 +234,14 @@ const maxSettings = 4 << 10
 
 // settingsPatch reads the body of a request, a JSON merge patch of settings.
 func (h *bucketHandler) settingsPatch(r *http.Request) ([]byte, error) {
-	b := h.bodies.newBody("") // no client name: a body this small is not charged to the memory budget
+	// No client name is needed: a body this small is not charged to the memory budget.
+	b := h.bodies.newBody("")
 	defer b.release(true)
 	if err := b.read(r, maxSettings); err != nil {
 		return nil, err
 	}
-	patch, err := textfile.Decode(b.data) // settings often come from a file, which may have a byte order mark
+	// Settings often come from a file, which may have a byte order mark.
+	patch, err := textfile.Decode(b.data)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", namespace.ErrSettings, err)
 	}
@@ -279,7 +282,8 @@ func (h *bucketHandler) configureBucket(w http.ResponseWriter, r *http.Request, 
 }
 
 const (
-	purgeTime        = 30 * time.Second // limit for one purge request; the client repeats the request to continue
+	// purgeTime is the limit for one purge request; the client repeats the request to continue.
+	purgeTime        = 30 * time.Second
 	purgePause       = 100 * time.Millisecond
 	purgeConcurrency = 32 // streams deleted at a time
 )

@@ -13,10 +13,12 @@ import (
 // caching holds one Cache-Control value for each kind of response to a read. caching.control chooses the value for a
 // page.
 type caching struct {
-	page   []string // a page that never changes, because the URL's offset identifies its bytes
-	first  []string // a page from position 0, which changes if the stream is recreated
-	tail   []string // a page that must be revalidated on each use, such as one that ends at an open stream's tail
-	poll   []string // a long-poll response at an open stream's tail; a cache may give it to all clients that wait
+	page  []string // a page that never changes, because the URL's offset identifies its bytes
+	first []string // a page from position 0, which changes if the stream is recreated
+	// tail is for a page that must be revalidated on each use, such as one that ends at an open stream's tail.
+	tail []string
+	// poll is for a long-poll response at an open stream's tail; a cache may give it to all clients that wait.
+	poll   []string
 	events []string // SSE
 }
 
@@ -100,7 +102,8 @@ func (c *caching) control(q *query, page *store.Page) []string {
 		return c.poll
 	case page.AtTail && !page.Info.Closed, page.Info.Expiry.TTL >= 0:
 		return c.tail
-	case q.earliest() && page.From > 0, page.Info.Folded: // a trim or the next fold may invalidate a cached page's next offset
+	case q.earliest() && page.From > 0, page.Info.Folded:
+		// A trim or the next fold may invalidate a cached page's next offset.
 		return c.tail
 	case page.Prepended(): // a newer snapshot changes the page
 		return c.tail

@@ -81,7 +81,8 @@ type compressor struct {
 
 func newCompressor() *compressor {
 	c := &compressor{}
-	c.zip, _ = gzip.NewWriterLevel(&c.out, gzip.StatelessCompression) // fails only for an invalid level
+	// NewWriterLevel fails only for an invalid level.
+	c.zip, _ = gzip.NewWriterLevel(&c.out, gzip.StatelessCompression)
 	return c
 }
 

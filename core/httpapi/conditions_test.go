@@ -85,7 +85,8 @@ func TestOtherRefusalsComeBeforeIfMatch(t *testing.T) {
 func TestTagsOfEarlierStreamsDoNotMatch(t *testing.T) {
 	s := serve(t, nil)
 	s.create("source", plainText, "a")
-	for _, headers := range [][]string{nil, {hForkedFrom, "source"}} { // both forks have the same offsets
+	// Both forks have the same offsets.
+	for _, headers := range [][]string{nil, {hForkedFrom, "source"}} {
 		old, attributes := s.create("s", plainText, "", headers...).header.Get("Etag"), s.tag("__ds/attrs/s")
 		s.expect(s.do("DELETE", "s", "", hIfMatch, old), 204)
 		s.create("s", plainText, "", headers...)

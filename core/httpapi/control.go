@@ -35,7 +35,8 @@ func controlLimit(method, path string) int64 {
 	if _, action, _ := strings.Cut(rest, "/"); ok && method == http.MethodPost && (action == "ack" || action == "callback") {
 		return maxReport
 	}
-	if operation(method) == access.Read { // a read needs no body, and jwks.json is served without a credential
+	if operation(method) == access.Read {
+		// A read needs no body, and jwks.json is served without a credential.
 		return smallBody
 	}
 	return maxControl
@@ -52,7 +53,8 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target)
 	defer grant.End()
 	w, stop := untilRevoked(w, grant, nil)
 	defer stop()
-	if r.Method == http.MethodPut && grant.Watch != nil { // creating a subscription can take minutes
+	if r.Method == http.MethodPut && grant.Watch != nil {
+		// Creating a subscription can take minutes.
 		ctx, cancel := context.WithCancel(r.Context())
 		defer cancel()
 		defer grant.Watch(false, cancel)()
@@ -68,7 +70,8 @@ func (h *controlHandler) serve(w http.ResponseWriter, r *http.Request, t target)
 	if admitted {
 		discard(buffered, header)
 		b := h.bodies.newBody(grant.Client)
-		defer b.release(false) // do not reuse the buffer: control.Hop may still be forwarding b.data to another node
+		// Do not reuse the buffer: control.Hop may still be forwarding b.data to another node.
+		defer b.release(false)
 		limit := min(controlLimit(r.Method, path), max(maxControl, h.bodies.memory.all.Size()))
 		if err := b.read(r, limit); err != nil {
 			return err

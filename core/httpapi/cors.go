@@ -15,8 +15,9 @@ var errOrigin = errors.New("web pages of this origin may not write here; --cors-
 
 // readOrigins decides from which origins a browser's scripts may read responses (CORS).
 type readOrigins struct {
-	only        []string    // value of Access-Control-Allow-Origin if it is the same for all requests, or nil
-	several     origins.Set // otherwise, the request origins that are echoed in that header
+	// only is the value of Access-Control-Allow-Origin if it is the same for all requests, or nil.
+	only        []string
+	several     origins.Set // request origins to echo in the response if only is nil
 	credentials bool
 }
 

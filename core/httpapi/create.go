@@ -151,7 +151,8 @@ func (h *creator) createBody(c *stream.Command, b *body, r *http.Request) error 
 	}
 	if c.ContentType == "" {
 		source, err := h.present.Head(r.Context(), c.Fork.Source)
-		if err != nil && !h.nameTaken(r, c.Name) { // if the fork exists, a retry must succeed even without the source
+		// If the fork exists, a retry must succeed even without the source.
+		if err != nil && !h.nameTaken(r, c.Name) {
 			return forkSourceError(err)
 		}
 		c.ContentType = source.ContentType

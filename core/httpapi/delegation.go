@@ -20,7 +20,8 @@ type delegation []string
 // mark returns a copy of r for forwarding, with the requiredSetting header added.
 func (d delegation) mark(r *http.Request) *http.Request {
 	r = r.Clone(r.Context())
-	r.Header.Del("Connection") // a client could list requiredSetting as hop-by-hop, so that the proxy strips it
+	// A client could list requiredSetting as hop-by-hop, so that the proxy strips it.
+	r.Header.Del("Connection")
 	for _, setting := range d {
 		r.Header.Add(requiredSetting, setting)
 	}

@@ -40,8 +40,9 @@ const (
 // It works in rounds. A round ends the open live reads, and marks each open connection to be closed after its next response. A
 // client that reconnects to this server is kept until the next round, because the load balancer may have no healthier server.
 type dismisser struct {
-	round    atomic.Pointer[time.Time] // when the last round began; nil while the server is ready
-	stopping atomic.Bool               // every connection is closed after its next response, however new it is
+	round atomic.Pointer[time.Time] // when the last round began; nil while the server is ready
+	// stopping means that every connection is closed after its next response, however new it is.
+	stopping atomic.Bool
 
 	cohorts atomic.Pointer[cohorts] // the cohorts that new live reads join
 	joined  atomic.Uint32
@@ -84,7 +85,8 @@ func (d *dismisser) closeIfDismissed(response http.Header, r *http.Request) {
 
 // run implements Handler.DismissWhileUnready.
 func (d *dismisser) run(ctx context.Context, server Readiness) {
-	var next time.Time // earliest time of the next round; kept after a recovery, so that flapping cannot cause back-to-back rounds
+	// next is the earliest time of the next round. It is kept after a recovery, so that flapping cannot cause back-to-back rounds.
+	var next time.Time
 	ready, pause := time.Now(), firstRoundPause
 	for backoff.Sleep(ctx, readinessPoll) == nil {
 		switch now := time.Now(); {

@@ -113,7 +113,8 @@ func TestARoundEndsEveryKindOfLiveRead(t *testing.T) {
 				if left--; r.status/100 != 2 {
 					t.Errorf("HTTP/%d: %+v", version, r)
 				}
-			case <-time.After(10 * time.Millisecond): // the last reader may have joined after the round
+			case <-time.After(10 * time.Millisecond):
+				// The last reader may have joined after the round.
 			}
 		}
 

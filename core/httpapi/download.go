@@ -21,7 +21,8 @@ type download struct {
 
 // send writes parts, the encoding of the page's current piece.
 func (d *download) send(page *store.Page, parts [][]byte) error {
-	if page.Offsets && (&store.Piece{Parts: parts}).Size() > progressStep { // the parts may hold one append that spans many pieces
+	if page.Offsets && (&store.Piece{Parts: parts}).Size() > progressStep {
+		// The parts may hold one append that spans many pieces.
 		for _, part := range parts {
 			if _, err := d.Write(part); err != nil {
 				return err
@@ -36,7 +37,8 @@ func (d *download) send(page *store.Page, parts [][]byte) error {
 	if d.burst == nil {
 		return d.conn.Send(d.w, parts)
 	}
-	if page.Last() { // end the burst first: aborting it later would reset the connection after a complete response
+	if page.Last() {
+		// End the burst first: aborting it later would reset the connection after a complete response.
 		if err := d.burst.End(); err != nil {
 			return err
 		}

@@ -149,7 +149,8 @@ func (e errorWriter) fail(w http.ResponseWriter, r *http.Request, err error, res
 		setOffset(head, result.Next)
 		setUint(head, hRecordNext, result.Records.To)
 	}
-	if errors.Is(err, stream.ErrSequence) && r.Header[hExpectedOffset] != nil { // Stream-Seq is checked first, but this writer still needs the tail
+	if errors.Is(err, stream.ErrSequence) && r.Header[hExpectedOffset] != nil {
+		// Stream-Seq is checked first, but this writer still needs the tail.
 		setOffset(head, result.Next)
 	}
 	if errors.Is(err, stream.ErrPrecondition) || errors.Is(err, errOffsetMismatch) {

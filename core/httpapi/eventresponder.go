@@ -52,7 +52,8 @@ func (e eventResponder) respond(w http.ResponseWriter, r *http.Request, grant *a
 	warned := false
 	defer grant.Watch(true, func() {
 		cancel()
-		if warned { // an earlier call of this callback did not end the request, so a write is blocked
+		if warned {
+			// An earlier call of this callback did not end the request, so a write is blocked.
 			to.Interrupt()
 		}
 		warned = true

@@ -86,7 +86,8 @@ func (h *sseHandler) openReader(w http.ResponseWriter, r *http.Request, name str
 	if err == nil {
 		q.lines = q.lines && page.Info.JSON
 		if q.lines {
-			q.records.maxRecords = cmp.Or(q.records.maxRecords, maxInteger) // NDJSON uses the per-record encoder, which a nonzero maxRecords selects
+			// NDJSON uses the per-record encoder, which a nonzero maxRecords selects.
+			q.records.maxRecords = cmp.Or(q.records.maxRecords, maxInteger)
 		}
 		mem, err = h.pages.loadEvents(r.Context(), q.grant.Client, page, q.records.maxRecords)
 	}

@@ -54,7 +54,8 @@ func TestHeadersOfRelease05StayReadable(t *testing.T) {
 	s := serve(t, nil)
 	s.create("s", "text/plain", "x")
 	for _, r := range []reply{
-		s.do("GET", "s", ""), // a relay may have dropped Origin, and a cache may give the response to a page
+		// A relay may have dropped Origin, and a cache may give the response to a page.
+		s.do("GET", "s", ""),
 		s.do("GET", "none", "", "Origin", "https://app.example"),
 		s.do("POST", "s", "x", "Content-Type", "text/plain", "Origin", "https://app.example"),
 	} {
@@ -82,7 +83,8 @@ func TestRevalidatedPageStaysReadable(t *testing.T) {
 	s.expect(cached, 200, "Content-Encoding", "gzip")
 	fresh := s.do("GET", "s", "", "Accept-Encoding", "gzip", hIfNoneMatch, cached.header.Get("Etag"))
 	s.expect(fresh, 304, "Content-Encoding", "")
-	for _, name := range []string{"Age", hCompaction, hCompactedOffset} { // from an edge, and from before a fold was dropped
+	// These headers come from an edge, and from before a fold was dropped.
+	for _, name := range []string{"Age", hCompaction, hCompactedOffset} {
 		cached.header.Set(name, "1")
 	}
 	maps.Copy(cached.header, fresh.header)

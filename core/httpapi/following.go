@@ -77,10 +77,11 @@ type followHandler struct {
 
 // followRequest is one request that follows many streams. It holds the resources that are charged to its client.
 type followRequest struct {
-	h        *followHandler
-	grant    access.Grant
-	slot     *slot
-	refusals reservation // memory for listed streams that the client may not read, until their error events are sent
+	h     *followHandler
+	grant access.Grant
+	slot  *slot
+	// refusals reserves memory for listed streams that the client may not read, until their error events are sent.
+	refusals reservation
 	client   follow.Client
 	list     *follow.List // nil if the request follows a prefix
 

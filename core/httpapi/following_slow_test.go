@@ -123,7 +123,7 @@ func TestSlowListsLeaveSharedReadsToOthers(t *testing.T) {
 	const trip, small, large = 30 * time.Millisecond, 250, 30
 	for _, c := range []struct {
 		lists, message int
-		pause          time.Duration // between two reads of 16 KiB
+		pause          time.Duration // delay between two reads of 16 KiB
 	}{
 		{5, 130 << 10, time.Hour}, {20, 130 << 10, time.Hour}, {60, 130 << 10, time.Hour},
 		{5, 130 << 10, 200 * time.Millisecond}, {20, 20 << 10, 200 * time.Millisecond},

@@ -354,7 +354,8 @@ func TestFollowAPrefix(t *testing.T) {
 	s.do("DELETE", "/docs/run-1", "")
 	expect("deleted", "run-1", nil)
 
-	s.store.Feed.Report([]stream.Event{{Name: "docs/run-2", ID: 1}}) // a late report of an old state
+	// Report an old state late.
+	s.store.Feed.Report([]stream.Event{{Name: "docs/run-2", ID: 1}})
 	expect("stream", "run-2", "Closed")
 	s.store.Feed.Gap()
 	expect("listing", "", nil)
@@ -398,7 +399,8 @@ func TestFollowersAreLimitedAndEnd(t *testing.T) {
 	prefix := s.reports("GET", followPath, "")
 	s.expect(s.do("POST", followPath, listOf("0")), 429, "Retry-After", "1")
 	s.expect(s.do("GET", followPath, ""), 429)
-	s.expect(s.do("GET", followPath, "", hLastEventID, "listing"), 200) // an EventSource would give up
+	// An EventSource would give up after a 429.
+	s.expect(s.do("GET", followPath, "", hLastEventID, "listing"), 200)
 	list.byStream(11)
 	prefix.byStream(12)
 	prefix.expect("listed", "{}")

@@ -13,7 +13,8 @@ import (
 type frame struct {
 	wire    []byte
 	control int // index in wire where the control event starts; 0 if there is no data event
-	held    int // number of bytes left out at the end of the data, because they are an incomplete UTF-8 character
+	// held is the number of bytes left out at the end of the data, because they are an incomplete UTF-8 character.
+	held int
 
 	event   *stream.Event
 	cursor  uint64
@@ -38,7 +39,8 @@ type encoder func(*stream.Event) any
 // frameEncoders holds the functions that turn a stream change into a frame: the SSE events that all live readers of the
 // stream can share.
 type frameEncoders struct {
-	current, legacy [3]encoder // by sse.Encoding; legacy is for streams with the offset format of release 0.1
+	// current and legacy are indexed by sse.Encoding; legacy is for streams with the offset format of release 0.1.
+	current, legacy [3]encoder
 	cursors         cursors
 }
 

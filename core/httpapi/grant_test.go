@@ -16,7 +16,7 @@ import (
 
 // granting allows everything with the same grant, and counts how often grants end.
 type granting struct {
-	ahead        time.Duration // of the server's clock
+	ahead        time.Duration // how far the server's clock is ahead
 	grant        access.Grant
 	given, ended int
 }
@@ -82,7 +82,8 @@ func everyGrantEnds(t *testing.T) {
 		{"GET", "s?offset=-1&live=long-poll", nil},
 		{"GET", "s?offset=-1&live=sse", nil}, {"GET", "none?offset=-1&live=sse", nil},
 		{"GET", "s?offset=-1&live=sse", []string{hLastEventID, "wrong"}},
-		{"GET", "s?offset=-1&live=sse", []string{hLastEventID, offset(3)}}, // nothing comes after that
+		// Nothing follows this offset.
+		{"GET", "s?offset=-1&live=sse", []string{hLastEventID, offset(3)}},
 		{"DELETE", "s", nil}, {"GET", "__ds/jwks.json", nil},
 	} {
 		before := g.given

@@ -330,7 +330,8 @@ func operation(method string) access.Operation {
 func (h *Handler) serveGranted(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) error {
 	t.client = grant.Client
 	if r.Method == http.MethodGet {
-		return h.reads.get(w, r, t, grant) // no deferred End: an SSE reader may outlive this call, and keeps the grant
+		// End is not deferred: an SSE reader may outlive this call, and keeps the grant.
+		return h.reads.get(w, r, t, grant)
 	}
 	defer grant.End()
 	switch r.Method {

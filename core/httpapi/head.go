@@ -97,7 +97,8 @@ func (h *heldHead) Write(p []byte) (int, error) {
 func describeFork(head http.Header, t target, info *stream.Info) {
 	if path, ok := t.pathOf(info.Fork.Origin()); ok {
 		head[hForkSource] = []string{path}
-		head[hForkPoint] = []string{info.Written(info.Fork.At).String()} // inherited bytes keep their offsets
+		// Inherited bytes keep their offsets.
+		head[hForkPoint] = []string{info.Written(info.Fork.At).String()}
 	}
 }
 

@@ -19,7 +19,8 @@ const (
 	hStreamClosed     = "Stream-Closed"
 	hForkedFrom       = "Stream-Forked-From"
 	hForkOffset       = "Stream-Fork-Offset"
-	hForkSource       = "Stream-Fork-Source" // the conformance suite forbids the names of the request in responses
+	// hForkSource has its own name, because the conformance suite forbids the request's header names in responses.
+	hForkSource       = "Stream-Fork-Source"
 	hForkPoint        = "Stream-Fork-Point"
 	hForkSubOffset    = "Stream-Fork-Sub-Offset"
 	hSSEDataEncoding  = "Stream-Sse-Data-Encoding"

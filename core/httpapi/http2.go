@@ -67,7 +67,8 @@ func takeLiveStream(w http.ResponseWriter, r *http.Request) (*liveStreams, error
 	s.release()
 	now := time.Now()
 	if !s.firstRefusal.CompareAndSwap(nil, &now) && now.Sub(*s.firstRefusal.Load()) >= goAwayAfter {
-		w.Header().Set("Connection", "close") // in HTTP/2, net/http turns this into GOAWAY; open streams continue
+		// In HTTP/2, net/http turns this into GOAWAY; open streams continue.
+		w.Header().Set("Connection", "close")
 	}
 	return nil, fmt.Errorf("%w: this HTTP/2 connection has %d live reads, and its other streams are kept for other requests; "+
 		"end a live read or open another connection", feed.ErrTooManyWaiters, limit)

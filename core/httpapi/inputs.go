@@ -55,7 +55,7 @@ const (
 
 // Headers that this server does not implement.
 const (
-	hWriteFence  = "Write-Fence"        // from a proposal for the protocol
+	hWriteFence  = "Write-Fence"        // header from a protocol proposal
 	hIncarnation = "Stream-Incarnation" // a condition of the Rust server
 )
 
@@ -207,7 +207,8 @@ func checkParameters(response http.Header, query string, on routes) error {
 	var ignored []string
 	for pair := range strings.SplitSeq(query, "&") {
 		i := parameterOf(pair)
-		if i < 0 || pair == "offset=" && on != readStream { // except on a stream read, an empty offset counts as absent
+		if i < 0 || pair == "offset=" && on != readStream {
+			// Except on a stream read, an empty offset counts as absent.
 			continue
 		}
 		known := knownParameters[i]
@@ -215,10 +216,12 @@ func checkParameters(response http.Header, query string, on routes) error {
 		case known.honoured&on == 0 && pair == "live="+notLive:
 		case known.ignored&on != 0:
 			ignored = append(ignored, known.name)
-		case on&wholeReads != 0 && pair == "offset=-1": // these routes always read from the beginning
+		case on&wholeReads != 0 && pair == "offset=-1":
+			// These routes always read from the beginning.
 		case known.honoured&on == 0:
 			return fmt.Errorf("%w: %s is not supported on this request: %s", errParameter, known.name, known.where)
-		case known.name == "cursor" && !strings.Contains(pair, ";"): // an invalid cursor counts as absent
+		case known.name == "cursor" && !strings.Contains(pair, ";"):
+			// An invalid cursor counts as absent.
 		case !isEscaped(pair) && known.name == "offset":
 			return fmt.Errorf("%w: %.60q", stream.ErrOffset, pair)
 		case !isEscaped(pair):

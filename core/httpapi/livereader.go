@@ -24,20 +24,22 @@ import (
 type liveReader struct {
 	// The fields that liveReader.relay uses come first. One stream change may wake very many readers, and keeping these
 	// fields together saves CPU cache misses for each of them.
-	h           *sseHandler
-	liveCtx     context.Context // canceled when the client is dismissed
-	watch       *feed.Watch
-	direct      syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
-	zip         *zipWire        // the same as r.wire; nil if the response is not compressed
-	incarnation uint64          // the Offset.Incarnation of newly appended bytes (stream.Info.CurrentIncarnation)
+	h       *sseHandler
+	liveCtx context.Context // canceled when the client is dismissed
+	watch   *feed.Watch
+	direct  syscall.RawConn // the socket, for writes that bypass r.wire; nil with TLS or HTTP/2
+	zip     *zipWire        // the same as r.wire; nil if the response is not compressed
+	// incarnation is the Offset.Incarnation of newly appended bytes (stream.Info.CurrentIncarnation).
+	incarnation uint64
 	silent      bool
 	timerFired  atomic.Bool
 	hungUp      atomic.Bool
 	revoked     atomic.Bool // the client may no longer read
 	enc         eventEncoder
 
-	wire   wire
-	unsent []byte // rest of an SSE event, compressed if the response is, that relay could not write because the socket buffer was full
+	wire wire
+	// unsent is the rest of an SSE event, compressed if the response is, that relay could not write because the socket buffer was full.
+	unsent []byte
 	name   stream.Name
 	pages  *store.CatchUp // closed while the reader is at the tail
 	grant  access.Grant
@@ -45,7 +47,8 @@ type liveReader struct {
 	timer  *time.Timer
 	rotate time.Time
 
-	unwatch      func()      // unregisters r.revoke from grant.Watch; nil if the grant cannot be revoked
+	// unwatch unregisters r.revoke from grant.Watch. It is nil if the grant cannot be revoked.
+	unwatch      func()
 	stopCtxWatch func() bool // unregisters r.onTimer from r.liveCtx
 }
 
@@ -243,7 +246,8 @@ func (r *liveReader) appendMessages(ctx context.Context, out []byte, page *store
 			if err := beginInSteps(r.wire, out, func() error { return r.mem.checkProgress(r.wire) }); err != nil {
 				return out, err
 			}
-			if r.mem.endTransfer() { // others may abort this reader for its memory only during a write, not a read
+			// Others may abort this reader for its memory only during a write, not a read.
+			if r.mem.endTransfer() {
 				return out, errEvicted
 			}
 			out = out[:0]

@@ -61,7 +61,8 @@ func (r *liveReader) relay() bool {
 	r.enc.pos, r.silent = entries[0].To, false
 	if n < len(out) {
 		r.unsent = out[n:]
-		_ = r.zip.unwrap(r.wire).begin(nil) // from now on, a close sends a TCP reset, so the client discards the partial event
+		// From now on, a close sends a TCP reset, so the client discards the partial event.
+		_ = r.zip.unwrap(r.wire).begin(nil)
 		return false
 	}
 	return err == nil && r.sleep()

@@ -11,7 +11,8 @@ import (
 // locator translates the offsets and record numbers in requests into positions of a stream.
 type locator struct {
 	present store.Reader
-	records store.Seeker // nil if this server cannot look up record numbers, and must forward such reads
+	// records is nil if this server cannot look up record numbers, and must forward such reads.
+	records store.Seeker
 }
 
 // position returns the stream's state, and the byte position that a request's URL names. The URL is that of a
@@ -85,7 +86,8 @@ func (l *locator) findRecord(ctx context.Context, name stream.Name, q *query, he
 	if err != nil {
 		return &recordError{err, info}
 	}
-	if current != nil && q.mode != catchUp { // on a retry, a live reader must not skip records appended since the first attempt
+	if current != nil && q.mode != catchUp {
+		// On a retry, a live reader must not skip records appended since the first attempt.
 		first = max(info.FirstRecord, min(first, q.records.first))
 	}
 	q.records.first = first

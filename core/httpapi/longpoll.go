@@ -51,7 +51,8 @@ func (h *longPoller) serve(w http.ResponseWriter, r *http.Request, name stream.N
 	defer conns.OnHangup(r.Context(), func() { timeout.Reset(0) })()
 	read := q.request(maxPoll, h.pages.searches.of(q.grant.Client))
 	page, err := h.poll(r.Context(), watch, pollEnd{timeout.C, liveCtx.Done()}, name, read)
-	h.tracker.dismisser.closeIfDismissed(w.Header(), r) // the connection may have been dismissed during the wait
+	// The connection may have been dismissed during the wait.
+	h.tracker.dismisser.closeIfDismissed(w.Header(), r)
 	if err != nil {
 		return err
 	}
@@ -91,7 +92,8 @@ func (h *longPoller) poll(ctx context.Context, watch *feed.Watch, end pollEnd, n
 		if !stale || err != nil {
 			return page, err
 		}
-		if !read.Earliest { // a read from offset -1 must find the earliest offset again, because a trim may move it
+		// A read from offset -1 must find the earliest offset again, because a trim may move it.
+		if !read.Earliest {
 			read.From, read.Now = page.Info.At(page.Next), false
 		}
 		page.Release()

@@ -32,8 +32,9 @@ type memory struct {
 	lowMemory  func() bool    // Options.Short; may be nil
 	waiting    *quota.Counter // Options.Waiting
 
-	mu     sync.Mutex // lock order: a budget's lock first, then mu
-	active list.List  // each *transfer that is waiting for its client; the least recent progress comes first
+	mu sync.Mutex // lock order: a budget's lock first, then mu
+	// active holds each *transfer that is waiting for its client; the least recent progress comes first.
+	active list.List
 }
 
 // These are the values of memory.kind.
@@ -68,7 +69,7 @@ type transfer struct {
 	evicted  bool
 	weight   int64 // bytes reserved, as of the last markProgress
 	progress time.Time
-	element  *list.Element // in memory.active, or nil
+	element  *list.Element // entry in memory.active, or nil
 }
 
 var errEvicted = store.Unavailable("other requests needed the memory of this one " +
@@ -278,7 +279,8 @@ func (s *reservation) markProgress(source any) {
 // markProgress, other requests cannot abort it to get its memory. endTransfer returns true if the request has already
 // been aborted in that way.
 func (s *reservation) endTransfer() (evicted bool) {
-	return s.transfer != nil && !s.noWait && s.transfer.reset(nil) // a request that never waits is never evicted
+	// A request that never waits is never evicted.
+	return s.transfer != nil && !s.noWait && s.transfer.reset(nil)
 }
 
 // isEvicted reports whether another request has aborted this one to get its memory.

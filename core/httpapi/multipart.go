@@ -30,7 +30,7 @@ type multipartWriter struct {
 	zip      *compressingWriter // the same as to; nil if the response is not compressed
 	client   writeDeadline
 	buffers  *buffer.Pool
-	out      []byte // not yet written
+	out      []byte // bytes not yet written
 	size     int    // the length at which out is written
 	header   []byte // the delimiter and the header of the next part
 	open     bool   // a part has begun and not ended

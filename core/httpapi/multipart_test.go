@@ -31,7 +31,8 @@ func TestBootstrapHasTheBytesOfTheStandardWriter(t *testing.T) {
 		if err := w.SetBoundary(strings.TrimPrefix(r.header.Get("Content-Type"), "multipart/mixed; boundary=")); err != nil {
 			t.Fatal(err)
 		}
-		_, _ = w.CreatePart(textproto.MIMEHeader{"Content-Type": {stream.DefaultContentType}}) // a Builder never fails
+		// A Builder never fails.
+		_, _ = w.CreatePart(textproto.MIMEHeader{"Content-Type": {stream.DefaultContentType}})
 		for _, message := range messages {
 			part, _ := w.CreatePart(textproto.MIMEHeader{"Content-Type": {contentType}})
 			_, _ = part.Write([]byte(message))

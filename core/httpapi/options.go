@@ -27,16 +27,19 @@ type Tails interface {
 // Options configure a Handler. The fields Access, Reader and Tails are always required. The fields Writer, Buckets and
 // Changes are required unless the field Elsewhere is set. All other fields have defaults.
 type Options struct {
-	Access    access.Policy
-	Writer    store.Writer
-	Reader    store.Reader
-	Tails     Tails
-	Records   store.Seeker // finds records by their number; if nil, reads by record number are forwarded to Elsewhere
-	Present   store.Reader // for reads that need the latest state, since Reader may be stale; default: Reader
+	Access access.Policy
+	Writer store.Writer
+	Reader store.Reader
+	Tails  Tails
+	// Records finds records by their number; if nil, reads by record number are forwarded to Elsewhere.
+	Records store.Seeker
+	// Present serves reads that need the latest state, since Reader may be stale. The default is Reader.
+	Present   store.Reader
 	Buckets   Buckets
-	Changes   follow.Feed    // for requests that follow many streams
+	Changes   follow.Feed    // serves requests that follow many streams
 	Awareness *awareness.Hub // default: a hub that is local to this handler
-	Control   http.Handler   // serves the subscription API, below the path segment __ds; default: 404
+	// Control serves the subscription API, below the path segment __ds. The default responds with 404.
+	Control http.Handler
 
 	Settings configured.Settings // bucket settings; default: none
 
@@ -65,11 +68,15 @@ type Options struct {
 
 	LongPoll  time.Duration // longest wait of a long-poll
 	Heartbeat time.Duration // longest silence on an SSE connection
-	Rotate    time.Duration // longest duration of an SSE connection, reduced at random by up to a tenth
-	BodyWait  time.Duration // longest wait for memory to hold a request body or a response; default 2 s
+	// Rotate is the longest duration of an SSE connection, reduced at random by up to a tenth.
+	Rotate time.Duration
+	// BodyWait is the longest wait for memory to hold a request body or a response. The default is 2 s.
+	BodyWait time.Duration
 
-	LiveReaders int // limit of long-polls and SSE connections of single streams; default feed.DefaultWatches
-	Followers   int // limit of requests that follow many streams, weighted by follow.Size; default feed.DefaultWatches
+	// LiveReaders limits the long-polls and SSE connections of single streams. The default is feed.DefaultWatches.
+	LiveReaders int
+	// Followers limits the requests that follow many streams, weighted by follow.Size. The default is feed.DefaultWatches.
+	Followers int
 
 	MaxBody  int64 // bytes of one request body
 	InFlight int64 // bytes of all request bodies in memory
@@ -86,16 +93,20 @@ type Options struct {
 	// already. Default: no limit.
 	Waiting int64
 
-	PieceBytes int64 // bytes of a page that Reader holds in memory at a time; default store.PieceBytes
+	// PieceBytes is how many bytes of a page Reader holds in memory at a time. The default is store.PieceBytes.
+	PieceBytes int64
 
 	Uncompressed bool // never compress responses
 	CompressSSE  bool // also compress SSE, which breaks some proxies
 	Uncached     bool // forbid all caching
 	Private      bool // forbid shared caches to keep pages
 
-	Origins     []string // origins of the web pages that may read and write; default: "*", which allows all
-	Credentials bool     // browsers may send cookies and client certificates; not if Origins has "*"
-	PublicURL   string   // the server's URL, for Location headers; its origin may write even if not in Origins
+	// Origins lists the origins of the web pages that may read and write. The default, "*", allows all.
+	Origins []string
+	// Credentials lets browsers send cookies and client certificates, unless Origins has "*".
+	Credentials bool
+	// PublicURL is the server's URL, for Location headers; its origin may write even if not in Origins.
+	PublicURL string
 
 	Now    func() time.Time // default time.Now
 	Random func(n int) int  // uniform in [0, n); default math/rand

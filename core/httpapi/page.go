@@ -153,7 +153,8 @@ func (p *pageWriter) writePage(w http.ResponseWriter, r *http.Request, page *sto
 		if out.send(page, parts) != nil {
 			panic(http.ErrAbortHandler) // otherwise net/http would treat the response as complete
 		}
-		if !page.Last() && mem.endTransfer() { // the time to fetch a piece must not count as a stall of the client
+		// The time to fetch a piece must not count as a stall of the client.
+		if !page.Last() && mem.endTransfer() {
 			panic(http.ErrAbortHandler)
 		}
 		switch err := page.Advance(r.Context()); {

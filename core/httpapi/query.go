@@ -36,8 +36,9 @@ type query struct {
 	limit     uint64        // max_bytes; 0 when absent
 	records   recordQuery
 	lines     bool // JSON messages are wanted as lines, and not as an array
-	knowsEnd  bool // if the stream is closed at q.from, the SSE client already knows (see sse.AppendOpenID)
-	hasToken  bool // the URL contains an access token
+	// knowsEnd means that, if the stream is closed at q.from, the SSE client already knows (see sse.AppendOpenID).
+	knowsEnd bool
+	hasToken bool // the URL contains an access token
 }
 
 // parseQuery parses the URL query of a GET of a stream. It ignores unknown parameters. It fails if a parameter such as

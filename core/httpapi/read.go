@@ -51,7 +51,8 @@ func (h *readHandler) get(w http.ResponseWriter, r *http.Request, t target, gran
 func (h *readHandler) read(w http.ResponseWriter, r *http.Request, t target, grant access.Grant) (err error) {
 	q, err := parseQuery(r.URL.RawQuery)
 	defer func() {
-		if err != nil || q.mode != events { // an SSE reader may outlast this call, and ends the grant itself
+		// An SSE reader may outlast this call, and ends the grant itself.
+		if err != nil || q.mode != events {
 			grant.End()
 		}
 	}()
@@ -301,7 +302,8 @@ func (h *readHandler) retryAfterTrim(r *http.Request, q *query, serve func(curre
 		err = serve(info)
 		return isTrimmed(err) && q.relative()
 	})
-	if q.earliest() { // report the trim even if the lookup failed: an edge may know it from a checkpoint while no node is reachable
+	if q.earliest() {
+		// Report the trim even if the lookup failed: an edge may know it from a checkpoint while no node is reachable.
 		return err
 	}
 	return cmp.Or(failed, err)

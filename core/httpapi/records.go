@@ -117,7 +117,8 @@ type recordQuery struct {
 	number     uint64 // number of the first record; with fromTail, how many records before the tail
 	maxRecords uint64 // maximum records in a response, or in one SSE event; 0 without a limit
 	envelope   bool   // each record is wrapped in an object with its number
-	first      uint64 // absolute number of the first record, once the number field has been resolved
+	// first is the absolute number of the first record, once the number field has been resolved.
+	first uint64
 }
 
 // recordStart says how a read specifies where it starts: by an offset, by a record number, or as a number of records

@@ -29,7 +29,8 @@ func (h *retentionHandler) serve(w http.ResponseWriter, r *http.Request, t targe
 		if _, err = h.writer.Change(r.Context(), &stream.Command{Op: stream.OpTrim, Name: t.name, ID: info.ID, Position: at}); err != nil {
 			return err
 		}
-		if info, err = h.present.Head(r.Context(), t.name); err == nil { // the trim has succeeded even if this read fails
+		// The trim has succeeded even if this read fails.
+		if info, err = h.present.Head(r.Context(), t.name); err == nil {
 			describeRetained(w.Header(), &info)
 		}
 		w.WriteHeader(http.StatusNoContent)

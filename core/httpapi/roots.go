@@ -66,7 +66,8 @@ func isUnknownToEarlierNode(name stream.Name, err error, featureVersion func() u
 // forwarded with their path, and workers may call back any member, so all members must support the request's root.
 func (h *Handler) checkFeatureVersion(t target) error {
 	switch {
-	case h.elsewhere != nil: // a forwarding server may not know the feature version, and forwards reads of streams that it cannot find
+	case h.elsewhere != nil:
+		// A forwarding server may not know the feature version, and forwards reads of streams that it cannot find.
 		return nil
 	case t.part == reserved && t.root != Root && h.featureVersion() < feature.Applications:
 		return errControlTooEarly

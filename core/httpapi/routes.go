@@ -31,7 +31,7 @@ const (
 	getBucket
 	changeBucket
 	deleteBucket
-	getList // of buckets or subscriptions
+	getList // list of buckets or subscriptions
 	getStreams
 	followList
 	followPrefix

@@ -28,8 +28,9 @@ type slot struct {
 	claim   fair.Claim
 	evicted atomic.Bool
 
-	mu       sync.Mutex
-	revoked  func() // the callback that the read has passed to Grant.Watch, which ends the read; nil if there is none
+	mu sync.Mutex
+	// revoked is the callback that the read has passed to Grant.Watch, which ends the read; nil if there is none.
+	revoked  func()
 	released bool
 }
 

@@ -15,14 +15,18 @@ import (
 
 // target is the resource that a URL names: a stream, a bucket, or a subresource of one.
 type target struct {
-	root   string // the protocol root that the URL begins with (see CutRoot); "" for a short URL, /{bucket}/...
+	// root is the protocol root that the URL begins with (see CutRoot); "" for a short URL, /{bucket}/....
+	root   string
 	bucket string
 	name   stream.Name // "" for a bucket; for $transaction, "bucket/affinity-key"
 	part   string      // subresource, "" without one
-	at     string      // the subresource's offset, from the path or, below a root, from ?offset=; may be ""
-	affine bool        // the path is {affinity key}/{name}; streams with one key share a Raft group
-	client string      // whose limits the request counts against (access.Grant.Client); set once it is allowed
-	signed bool        // the request was allowed by the token of a signed URL; set only for PUT of a stream
+	// at is the subresource's offset, from the path or, below a root, from ?offset=; may be "".
+	at     string
+	affine bool // the path is {affinity key}/{name}; streams with one key share a Raft group
+	// client identifies whose limits the request counts against (access.Grant.Client). It is set once the request is allowed.
+	client string
+	// signed means that the request was allowed by the token of a signed URL; set only for PUT of a stream.
+	signed bool
 }
 
 // Subresources.
@@ -32,9 +36,9 @@ const (
 	partBootstrap   = "bootstrap"
 	partAttributes  = "attrs"
 	partBatch       = "append-batch"
-	partTransaction = "$transaction" // of an affinity key
-	partStreams     = "streams"      // of a bucket
-	partBuckets     = "buckets"      // of the server
+	partTransaction = "$transaction" // subresource of an affinity key
+	partStreams     = "streams"      // subresource of a bucket
+	partBuckets     = "buckets"      // subresource of the server
 )
 
 // streamParts are the names of a stream's subresources, which follow the stream's name in a URL. A short URL cannot
@@ -265,7 +269,8 @@ func suggestRoot(u *url.URL) string {
 	switch bucket, below, _ := strings.Cut(path, "/"); {
 	case !IsBucketName(bucket):
 		return ""
-	case bucket == "streams": // TanStack AI appends this segment to the server's URL, so it is probably not a bucket
+	case bucket == "streams":
+		// TanStack AI appends this segment to the server's URL, so it is probably not a bucket.
 		return fmt.Sprintf("%s%s%.200s, or %s%.200s", hint, Root, path, RootOf("{bucket}"), path)
 	default:
 		return fmt.Sprintf("%s%s%.200s", hint, RootOf(bucket), below)
@@ -304,7 +309,8 @@ func tokenQuery(r *http.Request) string {
 // the Location on to its users, who must not get the backend's token.
 func setLocation(head http.Header, r *http.Request, base string, t target) {
 	location := base + t.url()
-	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) { // the token was in the URL, not in a header
+	if t.signed && access.QueryToken(r.URL.RawQuery) == access.Credential(r) {
+		// The token was in the URL, not in a header.
 		location += "?" + tokenQuery(r)
 		head["Cache-Control"] = noStore
 	}

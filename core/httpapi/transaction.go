@@ -44,7 +44,8 @@ func (a *appender) transaction(w http.ResponseWriter, r *http.Request, t target)
 		return nil
 	}
 	results := make([]frameResult, len(result.Parts))
-	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait) // shared by all calls of alignDuplicate below
+	// The timeout is shared by all calls of alignDuplicate below.
+	ctx, cancel := context.WithTimeout(r.Context(), a.lookupWait)
 	defer cancel()
 	for i := range results {
 		a.alignDuplicate(ctx, &c.Appends[i], &result.Parts[i])
@@ -120,7 +121,8 @@ func (b *body) operations(ctx context.Context) (all []transactionAppend, err err
 		}
 	}
 	d := json.NewDecoder(bytes.NewReader(b.data))
-	d.DisallowUnknownFields() // an unknown field may be a precondition of an append, which must not be ignored
+	// An unknown field may be a precondition of an append, which must not be ignored.
+	d.DisallowUnknownFields()
 	err = expect(d, "operations", json.Delim('{'), "operations", json.Delim('['))
 	for err == nil && d.More() && len(all) <= maxOperations {
 		all = append(all, transactionAppend{})

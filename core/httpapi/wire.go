@@ -27,8 +27,9 @@ type wire interface {
 // rawWire sends events directly over an HTTP/1.1 connection that was hijacked from net/http. This saves memory, because
 // net/http keeps no buffers and no goroutine for a hijacked connection.
 type rawWire struct {
-	conn   *writev.Conn
-	hangup *socket.Hangup // watches for a disconnect; nil if awaitEnd does that instead (see sseConns.watch)
+	conn *writev.Conn
+	// hangup watches for a disconnect; nil if awaitEnd does that instead (see sseConns.watch).
+	hangup *socket.Hangup
 }
 
 func (c rawWire) send(p []byte) error { return c.conn.WriteWhole(p) }

@@ -81,7 +81,8 @@ func mayTargetDocument(r *http.Request, c *stream.Command) bool {
 		return false
 	}
 	contentType := r.Header.Get("Content-Type")
-	return contentType == "" || namespace.IsDocument(contentType) // a close without data needs no Content-Type
+	// A close without data needs no Content-Type.
+	return contentType == "" || namespace.IsDocument(contentType)
 }
 
 // isProviderID reports whether a producer id has the Yjs provider's form "{document}-{number}", where {document} is a
@@ -127,7 +128,8 @@ func fromLatin1(value string) string {
 // appendToDocument is configured.Writes.AppendToDocument. It tells the client that Stream-Closed was ignored.
 func (a *appender) appendToDocument(w http.ResponseWriter, r *http.Request, c *stream.Command) (stream.Result, error) {
 	result, isDocument, err := a.settings.AppendToDocument(r.Context(), c, isProviderID(c.Name, c.Producer.ID))
-	if isDocument && c.Close && !strings.Contains(w.Header().Get(hIgnored), hStreamClosed) { // compareAndAppend may call again
+	// compareAndAppend may call again.
+	if isDocument && c.Close && !strings.Contains(w.Header().Get(hIgnored), hStreamClosed) {
 		w.Header()[hIgnored] = []string{strings.Join(append(w.Header()[hIgnored], hStreamClosed), ", ")}
 	}
 	return result, err

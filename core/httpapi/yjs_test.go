@@ -134,7 +134,8 @@ func TestTheProviderLeavesAndReconnects(t *testing.T) {
 		s.expect(s.produce(c.path, c.id, 0, "\x01b"), http.StatusOK, hStreamNextOffset, offset(4))
 
 		s.expect(s.produce(c.path, "other-1", 0, "\x01c", hStreamClosed, "true"), http.StatusOK, hStreamClosed, "", hIgnored, hStreamClosed)
-		s.expect(s.produce(c.path, "other-1", 0, "\x01c"), http.StatusNoContent) // other producers are deduplicated
+		// Other producers are deduplicated.
+		s.expect(s.produce(c.path, "other-1", 0, "\x01c"), http.StatusNoContent)
 		if r := s.do("GET", c.path, ""); r.body != "\x01a\x01b\x01c" {
 			t.Errorf("%s has %q", c.path, r.body)
 		}

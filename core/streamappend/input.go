@@ -21,7 +21,7 @@ const maxItem = 32 << 20
 // item is a line with its end, or a JSON message.
 type item struct {
 	data []byte
-	line int // in the input, from 1; 0 if the input is not read by line
+	line int // line number, from 1; 0 if the input is not read by line
 }
 
 // items are the parts of an input. An error is the last element.
@@ -92,7 +92,8 @@ func jsonLines(in io.Reader) items {
 			if err == nil && len(it.data) == 0 {
 				continue
 			}
-			var invalid error // the server's parser is faster than encoding/json, which has the last word
+			// The server's parser is faster than encoding/json, which has the last word.
+			var invalid error
 			scratch, invalid = stream.FrameJSON(scratch[:0], it.data, true)
 			if err == nil && invalid != nil && !json.Valid(it.data) {
 				err = fmt.Errorf("line %d is not one JSON value: %w", it.line, json.Unmarshal(it.data, new(json.RawMessage)))
@@ -151,7 +152,8 @@ func (r *valueReader) next() (message json.RawMessage, err error) {
 	if err := d.Decode(&message); err != nil {
 		return nil, r.cutShort(err)
 	}
-	if !r.inArray && message[0] != '{' && (r.started || d.More()) { // or 2030-01-31 would be four numbers
+	if !r.inArray && message[0] != '{' && (r.started || d.More()) {
+		// Without this check, 2030-01-31 would be four numbers.
 		return nil, errors.New("the input is neither one value nor JSON Lines")
 	}
 	r.started = true
@@ -258,7 +260,7 @@ type queue struct {
 	items   []item
 	size    int
 	stopped bool
-	err     error // of the source
+	err     error // error from the source
 }
 
 func (q *queue) fill(source items) {

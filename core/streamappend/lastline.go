@@ -146,7 +146,8 @@ func (l lastLine) appendRest(ctx context.Context, at stream.Offset, rest []byte)
 		outcome, err := l.stream.AppendIf(ctx, rest, client.Condition{
 			AppendOptions: client.AppendOptions{ContentType: l.contentType},
 			ETag:          info.ETag(),
-			Sequence:      &client.Sequence{Producer: stream.TemporaryPrefix + rand.Text()}, // for retries
+			// A temporary producer makes retries safe.
+			Sequence: &client.Sequence{Producer: stream.TemporaryPrefix + rand.Text()},
 		})
 		if !errors.Is(err, client.ErrPrecondition) || info.ETag() == refusedTag {
 			return outcome.Next, err == nil, err

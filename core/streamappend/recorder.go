@@ -20,7 +20,7 @@ type recorder struct {
 	mu      sync.Mutex
 	kept    bytes.Buffer
 	lost    bool  // more than maxRecorded bytes have been read
-	err     error // that in has returned
+	err     error // error from reading in
 	rewound bool
 }
 

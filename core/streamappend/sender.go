@@ -120,7 +120,8 @@ func (s *sender) step(ctx context.Context, batch []item) ([]item, error) {
 			return batch, nil
 		}
 		return batch[1:], s.skipLast(ctx, batch[0])
-	case receipt.Duplicate && s.resumable && !s.json: // a concurrent run may have ended inside the last line
+	case receipt.Duplicate && s.resumable && !s.json:
+		// A concurrent run may have ended inside the last line.
 		if _, err := s.completeLine(ctx, batch[n-1]); err != nil && !errors.Is(err, errUnread) {
 			return nil, err
 		}
@@ -134,7 +135,8 @@ func (s *sender) step(ctx context.Context, batch []item) ([]item, error) {
 // encode returns the body for the first n items of batch, at least one.
 func (s *sender) encode(batch []item) (body []byte, n int) {
 	if s.json {
-		body = append(body, '[') // the server removes one level, so a message that is an array stays whole
+		// The server removes one level, so a message that is an array stays whole.
+		body = append(body, '[')
 	}
 	for ; n < len(batch) && (n == 0 || s.singles == 0 && len(body)+len(batch[n].data) < s.limit); n++ {
 		body = append(body, batch[n].data...)
@@ -229,7 +231,8 @@ const (
 // compare fails if matches shows that the stream does not have a skipped item, and warns if it cannot tell.
 func (s *sender) compare(last item, mismatch string, matches func(data []byte) (same, known bool)) error {
 	same, known := matches(last.data)
-	if known && !same && s.json && last.data[0] == '[' { // release 0.2 appended the elements of such a line
+	if known && !same && s.json && last.data[0] == '[' {
+		// Release 0.2 appended the elements of such a line.
 		same, known = matches(last.data[1 : len(last.data)-1])
 	}
 	if known && !same {

@@ -17,12 +17,14 @@ const MaxBuffered = 32 << 20
 
 // Job appends one input.
 type Job struct {
-	Options  client.AppendOptions // an empty ContentType means the stream's
-	Lines    bool                 // append each line as it arrives, exactly once; excludes Options.Seq
-	Producer string               // makes batches resumable; empty: a random id
-	Epoch    uint64               // of Producer
+	Options client.AppendOptions // an empty ContentType means the stream's
+	// Lines appends each line as it arrives, exactly once. It excludes Options.Seq.
+	Lines    bool
+	Producer string // makes batches resumable; empty: a random id
+	Epoch    uint64 // producer epoch
 	Warn     func(format string, args ...any)
-	Appended func(tail client.Offset) error // called once after success, unless there was nothing to send
+	// Appended is called once after success, unless there was nothing to send.
+	Appended func(tail client.Offset) error
 }
 
 // Run appends the input to a stream.
@@ -88,9 +90,11 @@ func (j *Job) appendStreamed(ctx context.Context, s *client.Stream, in io.Reader
 	_, refused := errors.AsType[*client.Error](err)
 	switch {
 	case all == nil || ctx.Err() != nil:
-	case hasStatus(err, http.StatusRequestEntityTooLarge), !refused && !ended: // a refusal can break the connection before it is read
+	case hasStatus(err, http.StatusRequestEntityTooLarge), !refused && !ended:
+		// A refusal can break the connection before it is read.
 		return all, nil
-	case hasStatus(err, http.StatusBadRequest) && isJSON && ended: // it may be several values, as read --raw prints them
+	case hasStatus(err, http.StatusBadRequest) && isJSON && ended:
+		// The input may be several values, as read --raw prints them.
 		text, err := ReadAll(ctx, all)
 		if err != nil {
 			return nil, err

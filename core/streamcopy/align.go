@@ -54,7 +54,8 @@ func (a *aligner) attach(ctx context.Context) (*cursor, error) {
 		return nil, unexplained.errorf("the destination has data that may not be the source's, and the source has trimmed all that could be compared")
 	}
 	m := newMirror(a.task, o, source, target)
-	if !o.covers(target) || a.dest.replaced != "" { // otherwise the source may have hidden them from an earlier run
+	// Compare the writers' offsets only in these cases. In others, the source may have hidden them from an earlier run.
+	if !o.covers(target) || a.dest.replaced != "" {
 		m.ownFrom = start
 	}
 	if err := m.skip(ctx, start); err != nil {
@@ -129,8 +130,8 @@ func (a *aligner) admit(ctx context.Context) error {
 
 // alignment has positions in the content of a destination.
 type alignment struct {
-	start            int64 // of the first byte that the source retains
-	floor, end, tail int64 // of the origin's floor and end, and of the destination's tail
+	start            int64 // position of the first byte that the source retains
+	floor, end, tail int64 // the origin's floor and end, and the destination's tail
 	unknown          bool  // the source has trimmed the data that would show the start
 }
 
@@ -191,7 +192,8 @@ func (a *aligner) guessShift(ctx context.Context) (int64, error) {
 		shifts = append([]int64{source.snapshot - target.snapshot}, shifts...)
 	}
 	digest := source.Header.Get("Stream-Digest")
-	sameDigest := digest != "" && digest == target.Header.Get("Stream-Digest") && // it also covers trimmed data, unless it was restarted
+	// The digest also covers trimmed data, unless it was restarted.
+	sameDigest := digest != "" && digest == target.Header.Get("Stream-Digest") &&
 		source.position(client.Offset(source.Header.Get("Stream-Digest-Start"))) == 0
 	for i, shift := range shifts {
 		start := source.first - shift
@@ -243,6 +245,7 @@ func beganLate(source, target head, m *mirror, passed int64) bool {
 	if err != nil || !source.hasOverhead() {
 		return source.first > m.position
 	}
-	before, _ := strconv.ParseInt(target.Header.Get("Stream-Record-First"), 10, 64) // 0 without record numbers
+	// The result is 0 without record numbers.
+	before, _ := strconv.ParseInt(target.Header.Get("Stream-Record-First"), 10, 64)
 	return trimmed+passed > before+m.skipped
 }

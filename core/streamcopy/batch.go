@@ -21,7 +21,8 @@ type batcher struct {
 	boundaries boundaries // where appends have to end
 	owned      ownOffsets // the messages that are sent in place of those of the content
 	frames     frames
-	joins      bool // the boundaries of a JSON stream do not matter, because its server adds no offsets
+	// joins means that the boundaries of a JSON stream do not matter, because its server adds no offsets.
+	joins bool
 
 	// document says that clients read the appends as the parts of a bootstrap, because the source has a snapshot.
 	document bool
@@ -31,7 +32,8 @@ type batcher struct {
 func newBatcher(target head) batcher {
 	b := batcher{json: client.IsJSON(target.ContentType), text: strings.HasPrefix(target.mediaType(), "text/"), count: 1, limit: batchBytes}
 	b.frames = frames{active: namespace.IsDocument(target.ContentType), scanned: target.first}
-	if target.conditional { // several appends have no producer, so only their condition prevents a repeat
+	if target.conditional {
+		// Several appends have no producer, so only their condition prevents a repeat.
 		b.count = client.MaxBatchAppends
 	}
 	return b
@@ -40,7 +42,7 @@ func newBatcher(target head) batcher {
 // batch is the appends of one request.
 type batch struct {
 	bodies [][]byte
-	size   int // of the content
+	size   int // content size
 	unit   unit
 }
 
@@ -49,8 +51,8 @@ type unit int
 
 const (
 	noUnit     unit = iota
-	oneAppend       // of the source
-	oneMessage      // of JSON
+	oneAppend       // one append of the source
+	oneMessage      // one JSON message
 	oneFrame
 )
 

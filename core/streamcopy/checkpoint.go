@@ -13,18 +13,23 @@ import (
 
 // origin is what is known about where a destination's data came from. Its positions are stored ones.
 type origin struct {
-	created     bool          // this copy created the destination
-	incarnation uint64        // of the source
-	birth       uint64        // of the source; see birthOf
-	shift       int64         // position in the source minus that in the destination, at end
-	floor       int64         // what precedes this position is not part of the source's history, and has to be trimmed
-	fold        int64         // position in the source of the fold with which the destination begins; 0 without one
-	partial     bool          // the destination has only the beginning of a fold
-	end         int64         // position up to which the data came from the source; 0 if none is known to
-	endAt       client.Offset // the destination's offset there
-	reached     client.Offset // a later offset up to which it did, whose position in the source is not known
-	sent        [2]int64      // where the destination ends if the last append was stored although it failed: without marks, and with them
-	epoch       uint64        // of the newest checkpoint
+	created     bool   // this copy created the destination
+	incarnation uint64 // the source's incarnation
+	birth       uint64 // hash of the source's creation time; see birthOf
+	shift       int64  // position in the source minus that in the destination, at end
+	// floor is the position before which data is not part of the source's history, and has to be trimmed.
+	floor int64
+	// fold is the position in the source of the fold with which the destination begins; 0 without one.
+	fold    int64
+	partial bool // the destination has only the beginning of a fold
+	// end is the position up to which the data is known to have come from the source, or 0.
+	end   int64
+	endAt client.Offset // the destination's offset at end
+	// reached is an offset after endAt up to which the data came from the source. Its position in the source is unknown.
+	reached client.Offset
+	// sent is where the destination ends if the last append was stored although it failed: without marks, and with them.
+	sent  [2]int64
+	epoch uint64 // epoch of the newest checkpoint
 }
 
 // An incarnation below 1<<birthShift leaves bits for a birth (a hash of the creation time) in a checkpoint, which hasBirth then marks. Larger ones are those of
@@ -32,7 +37,7 @@ type origin struct {
 const (
 	birthShift = 38
 	births     = 1<<12 - 1
-	hasBirth   = 1 << 50 // above stream.MaxIncarnation
+	hasBirth   = 1 << 50 // flag bit above stream.MaxIncarnation
 )
 
 // birthOf reduces a creation time to a number from 1 to births, and keeps 0 for an unknown one.

@@ -22,13 +22,13 @@ const messageEnd = ",\n"
 type content struct {
 	client.Batch
 	served int            // length of Data with the offsets that were served
-	states []stateMessage // in their order
+	states []stateMessage // State messages, in order
 	added  bool           // the server has set the offsets. Otherwise they are their writer's
 }
 
 // stateMessage is a State message in a content.
 type stateMessage struct {
-	start, end int    // in Data
+	start, end int    // byte range in Data
 	offset     []byte // headers.offset as JSON; nil without one
 	original   []byte // the message with that offset
 }

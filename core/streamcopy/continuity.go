@@ -15,8 +15,9 @@ import (
 // its streams just as if they were deleted. But deletions change neither when a bucket was created, nor how many bytes were ever
 // written to it. Its methods may be called concurrently.
 type continuity struct {
-	source     *Location
-	generation atomic.Int64 // grows when the bucket turns out to be emptied, restored or created again
+	source *Location
+	// generation grows when the bucket turns out to be emptied, restored or created again.
+	generation atomic.Int64
 
 	reading sync.Mutex // keeps readings in order
 	last    usage

@@ -15,14 +15,15 @@ import (
 type cursor struct {
 	*task
 	dest        *destination
-	mirror      *mirror      // has the source's data from sourceStream.start to point
-	point                    // of the source
-	positions   *positionMap // of the source
-	fingerprint string       // of the source
+	mirror      *mirror      // holds the source's data from sourceStream.start to point
+	point                    // current point in the source
+	positions   *positionMap // the source's position map
+	fingerprint string       // the source's fingerprint
 	closed      bool         // the source ends at point
 	late        bool         // the copy began after the source was trimmed
-	history     historyInfo  // of the destination, as attach has accepted it or this run has changed it
-	passedTrim  bool         // attach has accepted that only because both streams were compacted
+	// history is the destination's history, as attach has accepted it or this run has changed it.
+	history    historyInfo
+	passedTrim bool // attach has accepted that only because both streams were compacted
 }
 
 // continues reports whether the streams are still aligned: both have the offsets at which the copy stands, and nobody else has
@@ -63,7 +64,8 @@ func (c *cursor) catchUp(ctx context.Context, source head) error {
 			c.report.noteTrimmed(first)
 			return c.catchUp(ctx, source)
 		}
-		if err == nil && source.ursula && from.stored == 0 { // every incarnation accepts this offset
+		if err == nil && source.ursula && from.stored == 0 {
+			// Every incarnation accepts this offset.
 			_, err = source.refresh(ctx)
 		}
 		if err != nil {
@@ -75,7 +77,8 @@ func (c *cursor) catchUp(ctx context.Context, source head) error {
 		}
 		m.begin(span{from, to, !source.ursula}, page)
 		rest = append(rest, page.Data...)
-		rest = rest[len(rest)-int(max(to.position-m.position, 0)):] // some may have been written before an error
+		// Some bytes may have been written before an error.
+		rest = rest[len(rest)-int(max(to.position-m.position, 0)):]
 		if end := m.position + int64(len(rest)); !joins && end > max(m.position, m.target.tail, m.boundaries.last()) {
 			if m.boundaries, err = c.learnBoundaries(ctx, source); err != nil {
 				return err

@@ -22,12 +22,13 @@ import (
 // destination creates, keeps and deletes the stream at the destination's URL. What it knows is about one incarnation of that.
 type destination struct {
 	lineage
-	exists          bool                // it has been seen
-	incarnation     uint64              // with which it was last seen
-	createdAt       client.Offset       // its first offset, if it was created and has not been seen since
-	attributes      [][sha256.Size]byte // hashes of those that it may have from the source
-	renewAt         time.Time           // when its TTL has to be renewed; zero without one
-	fold            foldSum             // with which it should begin
+	exists      bool   // the stream has been seen
+	incarnation uint64 // last incarnation seen
+	// createdAt is the stream's first offset, if it was created and has not been seen since.
+	createdAt       client.Offset
+	attributes      [][sha256.Size]byte // hashes of attributes that may be from the source
+	renewAt         time.Time           // when the TTL has to be renewed; zero without one
+	fold            foldSum             // fold that the stream should begin with
 	snapshotRefused cachedError
 }
 
@@ -86,7 +87,8 @@ func (d *destination) create(ctx context.Context, source head) (head, error) {
 		return head{}, errNoBucket
 	case err != nil:
 		return head{}, err
-	case created || retried.Load() && isNewAndEmpty(info, d.incarnation): // the first response was lost
+	case created || retried.Load() && isNewAndEmpty(info, d.incarnation):
+		// The first response was lost.
 		if d.exists {
 			d.report.warn("the destination was deleted or has expired, and is copied again")
 		}
@@ -96,7 +98,8 @@ func (d *destination) create(ctx context.Context, source head) (head, error) {
 	target, err := d.to.inspect(ctx)
 	if err == nil {
 		d.identify(target)
-		d.inherited = d.inherited || sameIdentity(source, target) // even if this attempt gets no further
+		// Record this even if this attempt gets no further.
+		d.inherited = d.inherited || sameIdentity(source, target)
 	}
 	return target, err
 }
@@ -136,7 +139,8 @@ func (d *destination) remove(ctx context.Context, target head, vanished bool) (e
 
 // renew keeps a destination with a TTL alive for as long as its source is. The source is not read for this, so it can expire.
 func (d *destination) renew(ctx context.Context, target head, tail client.Offset) error {
-	seconds, _ := strconv.ParseInt(target.TTL, 10, 32) // 0 without a TTL, and the largest value for a larger one
+	// The result is 0 without a TTL, and is clamped if the TTL is too large.
+	seconds, _ := strconv.ParseInt(target.TTL, 10, 32)
 	if seconds <= 0 || time.Now().Before(d.renewAt) {
 		return nil
 	}
@@ -181,7 +185,8 @@ func (d *destination) copyAttributes(ctx context.Context, source, target head) e
 	if _, err := source.refresh(ctx); err != nil {
 		return err
 	}
-	d.attributes = [][sha256.Size]byte{sha256.Sum256(got), sha256.Sum256(want)} // the outcome may stay unknown
+	// Keep both hashes, because the outcome may stay unknown.
+	d.attributes = [][sha256.Size]byte{sha256.Sum256(got), sha256.Sum256(want)}
 	if err := d.writer(extends).SetAttributes(ctx, want); err != nil {
 		return err
 	}
@@ -250,7 +255,8 @@ func fillerFor(ctx context.Context, source head) ([]byte, error) {
 		return []byte(plainFiller), nil
 	case err != nil:
 		return nil, err
-	case source.position(page.Snapshot) < source.snapshot: // an edge may still have the previous one
+	case source.position(page.Snapshot) < source.snapshot:
+		// An edge may still have the previous one.
 		return nil, errChanged
 	}
 	size, header := binary.Uvarint(page.Data)

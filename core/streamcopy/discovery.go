@@ -96,7 +96,8 @@ func (j *Job) watchOnce(ctx context.Context, list listing, connected func()) err
 // findOrphans adds the copies whose sources were deleted before this run to the schedule. It does so once.
 func (j *Job) findOrphans(ctx context.Context) error {
 	copies, err := j.To.listing("")
-	if !j.Prefix || j.scanned || err != nil { // such a destination is not Ursula, and has no checkpoints
+	// A destination that cannot be listed is not Ursula, and has no checkpoints.
+	if !j.Prefix || j.scanned || err != nil {
 		return nil
 	}
 	sources, err := j.From.listing("")

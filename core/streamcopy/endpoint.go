@@ -13,7 +13,7 @@ import (
 type endpoint struct {
 	*client.Stream
 	location *Location
-	name     string // after the location's URL
+	name     string // part of the URL after the location's URL
 	created  int64  // the stream's creation time; 0 if that is not known, or was not needed
 }
 
@@ -21,7 +21,7 @@ type endpoint struct {
 type sourceStream struct {
 	*endpoint
 	start           client.Offset // where the last cursor began
-	wholeBootstraps bool          // it refuses BootstrapAfter
+	wholeBootstraps bool          // the server refuses BootstrapAfter
 }
 
 func (e *endpoint) listing() (listing, error) { return e.location.listing(e.name) }
@@ -54,7 +54,8 @@ func (e *endpoint) explain(ctx context.Context, cause error) error {
 	if err != nil || list.inRoot || client.HasShortURL(list.bucketName, decode(list.prefix)) {
 		return cause
 	}
-	if _, _, err := list.bucket.Lookup(ctx, decode(list.prefix)); err != nil { // it may be another server
+	if _, _, err := list.bucket.Lookup(ctx, decode(list.prefix)); err != nil {
+		// The server may not be Ursula.
 		return cause
 	}
 	return list.noShortURL()

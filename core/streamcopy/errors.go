@@ -46,11 +46,13 @@ type conflictKind int
 
 const (
 	unexplained conflictKind = iota
-	outdated                 // the source, so a new copy would resolve it
+	outdated                 // caused by the source, so a new copy would resolve it
 	unsupported              // a server's limit, so a new copy would fail as well
-	differs                  // the data differs. If all of the destination's came from the source, the source was replaced
-	ahead                    // the destination is further than the source was. Another run may have seen a newer source
-	longer                   // the destination has more data, so it differs and is ahead
+	// differs means that the data differs. If all of the destination's data came from the source, the source was replaced.
+	differs
+	// ahead means that the destination is further than the source was. Another run may have seen a newer source.
+	ahead
+	longer // the destination has more data, so it differs and is ahead
 )
 
 func (k conflictKind) errorf(format string, args ...any) *conflict {

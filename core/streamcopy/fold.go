@@ -23,7 +23,7 @@ func lacksFold(target head) *conflict {
 // foldSum is what a run remembers of a fold that it has read, because the source may replace that at any time.
 type foldSum struct {
 	digest
-	at, size int64 // where it ends in the source, and the length of its content
+	at, size int64 // the fold's end in the source, and the length of its content
 	verified bool
 }
 

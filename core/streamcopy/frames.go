@@ -10,9 +10,9 @@ const maxFrame = 32 << 20
 // Other data may look like frames, which does no harm.
 type frames struct {
 	active  bool       // the content may be a document
-	ends    boundaries // of frames that have not been written
+	ends    boundaries // ends of frames that have not been written
 	scanned int64      // position of the next byte
-	header  []byte     // what there is of the current frame's length
+	header  []byte     // bytes of the current frame's length prefix seen so far
 	missing int64      // bytes of the current frame's update
 }
 

@@ -20,17 +20,18 @@ type head struct {
 	client.Info
 	of          *endpoint
 	extended    bool   // the server has attributes, and shows what it retains. Release 0.2 does not
-	ursula      bool   // it also has Ursula's offsets
-	conditional bool   // and Ursula's ETags, which a proxy may remove
+	ursula      bool   // the server is extended and has Ursula's offsets
+	conditional bool   // ursula is set and Ursula's ETags are present; a proxy may remove them
 	migrated    bool   // the offsets have the form of release 0.1
 	incarnation uint64 // changes when the stream is recreated or restored
 
-	firstAt, snapshotAt   client.Offset // of the first retained byte, and of the snapshot if there is one
+	// firstAt and snapshotAt are the offsets of the first retained byte, and of the snapshot if there is one.
+	firstAt, snapshotAt   client.Offset
 	first, snapshot, tail int64
 	snapshotDigest        string
 
 	folded      bool          // a read from the beginning returns a fold
-	compactedAt client.Offset // where that ends
+	compactedAt client.Offset // offset where the fold ends
 	compacted   int64
 }
 

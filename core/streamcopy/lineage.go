@@ -14,12 +14,15 @@ import (
 // lineage is the evidence of where a destination has come from. It decides whether that may be continued or deleted.
 type lineage struct {
 	*task
-	origin      origin
-	generation  int64 // of the source's bucket, when the destination was created or last matched
-	replaced    event // the source was recreated or restored, and the destination has not matched it since
-	rebuilt     bool  // it was recreated by a server that cannot have known its predecessor
-	inherited   bool  // the destination has the identity that the source once had
-	mayBeSource bool  // the destination may be the source itself
+	origin origin
+	// generation is the source bucket's generation when the destination was created or last matched.
+	generation int64
+	// replaced is set if the source was recreated or restored, and the destination has not matched it since.
+	replaced event
+	// rebuilt is set if the destination was recreated by a server that cannot have known its predecessor.
+	rebuilt     bool
+	inherited   bool // the destination has the identity that the source once had
+	mayBeSource bool // the destination may be the source itself
 }
 
 // obstacle is a reason why a destination must not be deleted.
@@ -163,7 +166,8 @@ func (l *lineage) checkHistory(ctx context.Context, source, target head) error {
 // lastShared returns the last offset that the source is known to share with an incarnation. It is one of another incarnation
 // unless the source has that history at least up to its first retained byte.
 func lastShared(ctx context.Context, source head, incarnation uint64) (stream.Offset, error) {
-	if !source.conditional { // without an ETag, the incarnation also changes when a fork gets its first own bytes
+	if !source.conditional {
+		// Without an ETag, the incarnation also changes when a fork gets its first own bytes.
 		return source.parse(source.firstAt), nil
 	}
 	// The refusal of an offset beyond the tail names the last one that the earlier incarnation shares with this one.

@@ -20,7 +20,7 @@ import (
 // percent-encoded as the source spells it.
 type Location struct {
 	URL     *url.URL
-	Options client.Options // with HTTP
+	Options client.Options // client options, including the HTTP client
 
 	linking sync.Mutex // listings by subscription share its id
 }
@@ -109,7 +109,7 @@ type listing struct {
 	bucket             *client.Bucket
 	builtIn            bool
 	inRoot             bool   // the URL is no short one
-	prefix             string // in the bucket, as it is spelled
+	prefix             string // prefix within the bucket, as it is spelled
 }
 
 // CheckListable returns ErrUnlistable if no server could list the streams below the URL.
@@ -122,7 +122,8 @@ func (l *Location) CheckListable() error {
 func (l *Location) listing(name string) (listing, error) {
 	path := l.Path() + name
 	base, bucket, prefix, inRoot := client.CutRoot(path)
-	builtIn := inRoot && strings.HasPrefix(path, base+"/v1/stream/") // the root that other servers have, too
+	// Other servers have this root too.
+	builtIn := inRoot && strings.HasPrefix(path, base+"/v1/stream/")
 	if !inRoot {
 		var inBucket bool
 		if bucket, prefix, inBucket = strings.Cut(strings.TrimPrefix(path, "/"), "/"); !inBucket || bucket == client.BuiltIn {
@@ -141,7 +142,7 @@ func (l *Location) listing(name string) (listing, error) {
 
 // listed is a stream in a listing.
 type listed struct {
-	name  string        // after the prefix
+	name  string        // part of the name after the prefix
 	state client.Listed // zero if the server does not show it
 }
 
@@ -188,7 +189,8 @@ func (l listing) linked(ctx context.Context, yield func(listed, error) bool) {
 	l.linking.Lock()
 	paths, err := l.bucket.Linked(ctx, l.prefix)
 	l.linking.Unlock()
-	if errors.Is(err, client.ErrNotFound) && len(paths) > 0 { // another run has deleted the subscription first
+	if errors.Is(err, client.ErrNotFound) && len(paths) > 0 {
+		// Another run has deleted the subscription first.
 		err = nil
 	}
 	if err != nil {

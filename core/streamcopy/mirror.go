@@ -27,28 +27,29 @@ const afterState = 1 << 52
 // Invariant: the stream up to the offset m.at is the content that has been written, followed by ahead.
 type mirror struct {
 	*task
-	target head // when the mirror began
+	target head // the stream's head when the mirror began
 	batcher
-	origin        *origin // is kept up to date
-	source, birth uint64  // of the content, which become the origin's when all of the stream has matched it
-	writes        write   // seeds if the content is a fold, which has checkpoints of its own
+	origin *origin // kept up to date by the mirror
+	// source and birth identify the content's source. They become the origin's when all of the stream has matched the content.
+	source, birth uint64
+	writes        write // seeds if the content is a fold, which has checkpoints of its own
 
-	span      span         // of the source
-	positions *positionMap // of the stream; its last point has the offset m.at
+	span      span         // the content's span in the source
+	positions *positionMap // the stream's position map; its last point has the offset m.at
 	skipped   int64        // JSON messages
 
 	firstState int64         // position of the first State message
 	appendedAt client.Offset // where the last append began
 	knowsJoins bool          // joins is up to date
 
-	position int64 // of the next content
+	position int64 // position of the next content
 	at       client.Offset
 	ahead    []byte
-	etag     string // of the stream if it ends at m.at
-	atTail   bool   // it is known to have ended there
+	etag     string // ETag of the stream if it ends at m.at
+	atTail   bool   // the stream is known to have ended at m.at
 
-	written, read digest // of the content, and of the stream up to verified
-	verified      point  // as far as the stream has been read back
+	written, read digest // digests of the content, and of the stream up to verified
+	verified      point  // how far the stream has been read back
 	ownFrom       int64  // position from which the offsets of writers are compared
 }
 
@@ -180,7 +181,8 @@ var errDuplicate = errors.New("the destination remembers an append at this posit
 // overtaken reports whether the stream has changed: by an attempt whose response was lost, by another run, or by another writer.
 func overtaken(err error) bool {
 	return errors.Is(err, errDuplicate) || errors.Is(err, client.ErrPrecondition) || errors.Is(err, client.ErrFenced) || errors.Is(err, client.ErrClosed) ||
-		hasCode(err, "producer-sequence-gap") // another run has written a checkpoint for the same position
+		// A gap means that another run has written a checkpoint for the same position.
+		hasCode(err, "producer-sequence-gap")
 }
 
 // readAhead returns when ahead has bytes, or the stream is known to end at m.at.
@@ -259,7 +261,8 @@ func (m *mirror) append(ctx context.Context, data []byte) (int, error) {
 	}
 	count := m.count
 	if m.json && m.position == 0 {
-		count = 1 // a page of another server may be the whole stream, and its checkpoint would come late
+		// A page of another server may be the whole stream, and its checkpoint would come late.
+		count = 1
 	}
 	for m.ownFrom = min(m.ownFrom, m.position); ; {
 		b := m.next(m.position, data, count)
@@ -300,7 +303,8 @@ func (m *mirror) send(ctx context.Context, b batch) (client.Outcome, error) {
 	m.origin.sent = [2]int64{tail + plain, tail + marked}
 	end, known := m.span.stored(m.position + int64(b.size))
 	q := m.origin.sequence(m.producerAt(m.position+int64(b.size)), end)
-	if len(b.bodies) > 1 || !known || q.Epoch <= m.origin.epoch { // the last if data is appended again after a filler
+	// The last condition holds if data is appended again after a filler.
+	if len(b.bodies) > 1 || !known || q.Epoch <= m.origin.epoch {
 		return m.writer(m.writes).AppendBatchIf(ctx, b.bodies, m.target.ContentType, m.etag)
 	}
 	return m.writer(m.writes).AppendIf(ctx, b.bodies[0], client.Condition{AppendOptions: client.AppendOptions{ContentType: m.target.ContentType}, ETag: m.etag, Sequence: &q})
@@ -384,7 +388,8 @@ func (m *mirror) closeWith(ctx context.Context, q *client.Sequence) (err error) 
 	var final client.Outcome
 	if m.target.conditional {
 		final, err = m.writer(m.writes).AppendIf(ctx, nil, client.Condition{AppendOptions: client.AppendOptions{Close: true}, ETag: m.etag, Sequence: q})
-		if q == nil && isTemporary(err) && ctx.Err() == nil { // the client has sent it once, and its outcome is unknown
+		if q == nil && isTemporary(err) && ctx.Err() == nil {
+			// The client has sent it once, and its outcome is unknown.
 			return fmt.Errorf("%w: %w", errChanged, err)
 		}
 	} else {

@@ -36,8 +36,10 @@ type model struct {
 	faulty bool // requests fail
 	down   map[*site]int
 
-	impostor  func(*http.Request, func() *http.Response) (*http.Response, error) // answers at the source's address
-	regressed bool                                                               // the usage of the source has gone back
+	// impostor answers at the source's address.
+	impostor func(*http.Request, func() *http.Response) (*http.Response, error)
+	// regressed is set if the source's usage has decreased.
+	regressed bool
 
 	serial    int
 	history   map[string][]string // all messages of each source, also trimmed ones
@@ -50,10 +52,10 @@ type model struct {
 
 // copyFacts is what has happened since a destination was created.
 type copyFacts struct {
-	made      bool // by the copy
-	known     bool // by the current run, which got the response
+	made      bool // the copy created the destination
+	known     bool // the current run got the response to the creation
 	tampered  bool // somebody else has changed it
-	replaced  bool // its source was deleted or restored
+	replaced  bool // the source was deleted or restored
 	restarted bool // the copy was killed
 }
 
@@ -257,7 +259,8 @@ func (m *model) supervise(r *http.Request, serve func() *http.Response) (_ *http
 	c := m.copies[name]
 	switch {
 	case response.StatusCode == http.StatusCreated:
-		m.copies[name] = &copyFacts{made: true, replaced: m.racing} // the source may have been replaced since it was inspected
+		// The source may have been replaced since it was inspected.
+		m.copies[name] = &copyFacts{made: true, replaced: m.racing}
 		return response, m.copies[name]
 	case r.Method == "DELETE":
 		if !m.mayDelete || !c.made || slices.ContainsFunc(before, isForeign) && m.to.release != other {
@@ -403,11 +406,13 @@ func (m *model) changeDestination() {
 	name := m.names[m.random.IntN(len(m.names))]
 	head := m.to.try("HEAD", name, "")
 	switch n := m.random.IntN(10); {
-	case m.to.release == other && m.racing: // without conditions, a copy cannot exclude other writers
+	case m.to.release == other && m.racing:
+		// Without conditions, a copy cannot exclude other writers.
 	case !head.ok():
 		_, body := m.message("Z", asText, 0)
 		if m.logf("somebody creates the destination %s", name); m.to.try("PUT", name, body[:len(body)*(n%2)], "Content-Type", asText).ok() {
-			m.copies[name] = &copyFacts{tampered: true, made: n%2 == 0 && m.racing} // the copy may be creating it, too
+			// The copy may be creating it, too.
+			m.copies[name] = &copyFacts{tampered: true, made: n%2 == 0 && m.racing}
 		}
 	case n < 2:
 		m.logf("somebody appends to the destination %s", name)
@@ -456,7 +461,8 @@ func (m *model) backUpOrRestore(s *site) {
 func (m *model) checkOrder() {
 	for _, name := range m.names {
 		got := m.messages(m.to.retained(name))
-		for i := 1; i < len(got) && m.from.release != other; i++ { // the offsets of other servers hide a recreation until the last pass
+		// The offsets of other servers hide a recreation until the last pass.
+		for i := 1; i < len(got) && m.from.release != other; i++ {
 			if pair := [2]string{got[i-1], got[i]}; !m.follows[pair] && pair[0] != "0" && pair[1] != "0" && !isForeign(pair[1]) {
 				m.failf("%s has %v", name, got)
 			}
@@ -496,7 +502,8 @@ func (m *model) difference(name string) string {
 		return fmt.Sprintf("its attributes are %s, want %s", got, want)
 	}
 	gotParts, wantParts := m.to.bootstrap(name), m.from.bootstrap(name)
-	if from.header.Get("Content-Type") == asText || m.from.release == release03 || m.copies[name].replaced { // appends may be split or joined
+	if from.header.Get("Content-Type") == asText || m.from.release == release03 || m.copies[name].replaced {
+		// Appends may be split or joined.
 		gotParts, wantParts = strings.ReplaceAll(gotParts, "|", ""), strings.ReplaceAll(wantParts, "|", "")
 	}
 	if gotParts != wantParts && (from.header.Get("Stream-Snapshot-Offset") != "" || !isTrimmed(from) && to.header.Get("Stream-Snapshot-Offset") == "") {
@@ -514,7 +521,8 @@ func (m *model) checkProgress() {
 		case m.regressed && c != nil && c.replaced && strings.Contains(m.run.messages.String(), lostItsData):
 		case m.overtaken[name] && (!m.mayDelete || c != nil && !c.known):
 		case head.ok() && isTrimmed(head) && m.to.release == other:
-		case c != nil && c.restarted && strings.Contains(m.run.messages.String(), "may not be the source's"): // killed between two checkpoints
+		case c != nil && c.restarted && strings.Contains(m.run.messages.String(), "may not be the source's"):
+			// The run was killed between two checkpoints.
 		case strings.Contains(m.run.messages.String(), name+": the data was copied, but not") && (c.restarted || !m.mayDelete):
 		default:
 			if difference := m.difference(name); difference != "" {

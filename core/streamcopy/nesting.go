@@ -13,8 +13,9 @@ var errNested = failuref("DST is below SRC under another URL, so the copies woul
 // may be called concurrently.
 type nesting struct {
 	to     listing
-	prefix string // of the source
-	below  string // what the destination's prefix adds to the source's; empty if it does not begin with that
+	prefix string // the source's prefix
+	// below is what the destination's prefix adds to the source's; empty if it does not begin with that.
+	below string
 
 	asked, found atomic.Bool
 }

@@ -92,7 +92,8 @@ func (r *positionMap) find(ctx context.Context, s head, key func(point) int64, w
 		return before.plus(want - key(*before)), nil
 	}
 	from := *before
-	if from.stored < s.first { // it cannot be read, so the first retained byte is measured from a later point
+	if from.stored < s.first {
+		// This point cannot be read, so the first retained byte is measured from a later one.
 		_, later := r.around(storedOf, s.first)
 		if later == nil {
 			return point{}, errOvertaken

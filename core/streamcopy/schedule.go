@@ -37,7 +37,7 @@ type schedule struct {
 
 	mu       sync.Mutex
 	entries  map[string]*entry
-	order    []*entry // of the polls; may have dropped entries
+	order    []*entry // polling order; may contain dropped entries
 	turn     int      // index in order of the next idle stream
 	pass     int
 	listing  int  // number of the newest one
@@ -48,16 +48,17 @@ type schedule struct {
 // entry is a stream in the schedule. While it is busy, its transfer belongs to a worker.
 type entry struct {
 	*transfer
-	listed  client.Listed // as it was last listed; zero if it has to be polled
-	listing int           // that last had it; 0 if the newest one did not
+	listed  client.Listed // latest listing entry; zero if the stream has to be polled
+	listing int           // last listing that had the stream; 0 if the newest one did not
 
 	changed, busy, dropped bool
 	visited                bool
-	version                string // of the source, after the last visit
-	active, checked        int    // passes in which it last changed, and in which everything was checked
-	failure                string // of the last visit
-	temporary, over        bool   // the failure is temporary; no further pass is needed for it
-	retry                  backoff.Cooldown
+	version                string // the source's version after the last visit
+	// active and checked are the passes in which the stream last changed, and in which everything was checked.
+	active, checked int
+	failure         string // error of the last visit
+	temporary, over bool   // the failure is temporary; no further pass is needed for it
+	retry           backoff.Cooldown
 }
 
 // visit is a reconciliation that is due.
@@ -160,7 +161,8 @@ func (s *schedule) due(now time.Time) (visits []visit) {
 		e.changed, e.busy = false, true
 		visits = append(visits, visit{e, d})
 	}
-	var stalest *entry // listings show neither attributes nor the destination, so each pass checks one idle stream
+	// Listings show neither attributes nor the destination, so each pass checks one idle stream.
+	var stalest *entry
 	polls, first := idlePolls, s.turn
 	for i := range s.order {
 		index := (first + i) % len(s.order)

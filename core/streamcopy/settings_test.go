@@ -175,7 +175,8 @@ func TestPositionsSurviveMarksTrimsAndSwitches(t *testing.T) {
 		from, to := newSites(t)
 		from.shortenPages([]int{100, 700, pageBytes}[seed%3])
 		var all []string
-		ends := []string{from.create("s/a", asJSON, "")} // the offset after each message, where an append ends
+		// ends holds the offset after each message, where an append ends.
+		ends := []string{from.create("s/a", asJSON, "")}
 		first, snapshot, copied, kept := 0, 0, 0, 0
 		r := newRun(from, to, false, "a")
 		for step := range 12 {

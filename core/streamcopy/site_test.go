@@ -50,7 +50,7 @@ type site struct {
 	maxBody  int64
 	store    *httpapitest.Store
 	handler  http.Handler
-	settings namespace.Settings // of all its buckets
+	settings namespace.Settings // settings of all the site's buckets
 	elapsed  atomic.Int64       // added to its clock
 
 	// around may answer a request of the copy itself, or watch it.
@@ -58,7 +58,7 @@ type site struct {
 
 	mu             sync.Mutex
 	hidden         map[string]bool // names that the copy may not know of
-	requests, sent int             // of the copy, and the bytes of their responses
+	requests, sent int             // number of the copy's requests, and bytes of their responses
 }
 
 func newSite(t *testing.T, host string, maxBody int64) *site {

@@ -43,7 +43,8 @@ func (s spelling) RoundTrip(r *http.Request) (*http.Response, error) {
 	spelled := r.Clone(r.Context())
 	spelled.URL.Opaque = s.spelledAs
 	if t, ok := s.next.(*http.Transport); ok && t.Proxy != nil && r.URL.Scheme == "http" {
-		if proxy, _ := t.Proxy(r); proxy != nil && strings.HasPrefix(proxy.Scheme, "http") { // RoundTrip returns the error
+		// RoundTrip returns the error.
+		if proxy, _ := t.Proxy(r); proxy != nil && strings.HasPrefix(proxy.Scheme, "http") {
 			spelled.URL.Opaque = "//" + r.URL.Host + s.spelledAs
 		}
 	}

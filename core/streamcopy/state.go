@@ -9,14 +9,16 @@ import (
 type state string
 
 const (
-	unaligned state = "unaligned" // it is not known where the destination continues the source. A run begins here
-	copying   state = "copying"   // a cursor knows that
-	synced    state = "synced"    // the destination was read back, and matched the source
-	replacing state = "replacing" // the source has caused a conflict, which a new copy would resolve
-	blocked   state = "blocked"   // a conflict stays until one of the streams changes
-	orphaned  state = "orphaned"  // the source is confirmed to be gone
-	kept      state = "kept"      // and the destination must stay
-	gone      state = "gone"      // or is confirmed to be gone too
+	// unaligned means that it is not known where the destination continues the source. A run begins here.
+	unaligned state = "unaligned"
+	copying   state = "copying" // a cursor knows that
+	synced    state = "synced"  // the destination was read back, and matched the source
+	// replacing means that the source has caused a conflict, which a new copy would resolve.
+	replacing state = "replacing"
+	blocked   state = "blocked"  // a conflict stays until one of the streams changes
+	orphaned  state = "orphaned" // the source is confirmed to be gone
+	kept      state = "kept"     // the source is gone, and the destination must stay
+	gone      state = "gone"     // source and destination are confirmed to be gone
 )
 
 // write is a kind of request that changes the destination. The appends that read its checkpoints are none, since it refuses them.
@@ -24,10 +26,12 @@ type write string
 
 const (
 	creates write = "create"
-	seeds   write = "seed"   // appends a fold or a filler, in place of data that the source has trimmed
-	extends write = "extend" // appends the source's data, or copies its snapshot, attributes or closure
+	// seeds appends a fold or a filler, in place of data that the source has trimmed.
+	seeds write = "seed"
+	// extends appends the source's data, or copies its snapshot, attributes or closure.
+	extends write = "extend"
 	trims   write = "trim"   // cursor.trim decides how far
-	deletes write = "delete" // unless lineage.checkDeletion objects
+	deletes write = "delete" // allowed unless lineage.checkDeletion objects
 )
 
 // rules has the writes that each state allows, and the states that may follow it.
@@ -51,8 +55,8 @@ func (s state) sourceless() bool { return s == orphaned || s == kept || s == gon
 // status is a state with its data. A step against the rules is a bug, and panics: a run may be killed at any time.
 type status struct {
 	state  state
-	cursor *cursor     // in copying and synced; otherwise nil
-	cached cachedError // in blocked and kept; otherwise zero
+	cursor *cursor     // set in copying and synced; otherwise nil
+	cached cachedError // set in blocked and kept; otherwise zero
 }
 
 // cachedError is an error that is returned without a new attempt while the streams stay the same.

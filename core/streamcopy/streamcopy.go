@@ -45,7 +45,8 @@ type Job struct {
 	// is never with Prefix. When its context ends, it makes a last pass.
 	Follow time.Duration
 
-	Out      io.Writer // gets a line for each copied stream: name, the source's last offset, the destination's
+	// Out gets a line for each copied stream: name, the source's last offset, the destination's.
+	Out      io.Writer
 	Messages io.Writer // gets progress, warnings, failures and the summary
 
 	summary     *summary
@@ -165,7 +166,8 @@ func (j *Job) sayCaughtUp(failing int) {
 // pass starts to reconcile the streams that are due. It does not wait for them, so a slow one delays no others.
 func (j *Job) pass(ctx context.Context) error {
 	if j.Delete && j.passes%checkEvery == 0 {
-		_, _ = j.continuity.read(ctx) // a deletion takes a reading of its own, and reports the error
+		// A deletion takes a reading of its own, and reports the error.
+		_, _ = j.continuity.read(ctx)
 	}
 	j.passes++
 	err := j.discover(ctx)

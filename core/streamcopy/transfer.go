@@ -17,15 +17,16 @@ type depth int
 
 const (
 	changes    depth = iota // what HEAD of the source shows to be new
-	everything              // also the attributes, and the destination
-	final                   // also conflicts again, changes to the destination's history, and all data on servers other than Ursula
+	everything              // changes, plus the attributes and the destination
+	// final checks everything, plus conflicts again, changes to the destination's history, and all data on servers other than Ursula.
+	final
 )
 
 // task is what the parts of a transfer share.
 type task struct {
 	status
 	from        sourceStream
-	to          *endpoint // for reading; see writer
+	to          *endpoint // destination, for reading; see writer
 	checkpoints checkpoints
 	continuity  *continuity
 	report      reporter
@@ -44,9 +45,10 @@ type transfer struct {
 	task
 	dest    destination
 	nesting *nesting
-	settled string // version of the source that the destination was last confirmed to match; empty after an error
-	seen    bool   // the source is known to have existed
-	begun   bool   // and so has the destination
+	// settled is the version of the source that the destination was last confirmed to match; empty after an error.
+	settled string
+	seen    bool // the source is known to have existed
+	begun   bool // source and destination are known to have existed
 }
 
 // reconcile brings the destination up to date. Without an error the copy is synced with a version that the source had during the call, or gone.
@@ -93,7 +95,8 @@ func (t *transfer) step(ctx context.Context, d depth) error {
 	case err != nil:
 		return t.from.explain(ctx, err)
 	case t.state.sourceless():
-		if t.dest.origin.incarnation == 0 { // otherwise checkHistory can tell it from a restored one
+		// If the incarnation is known, checkHistory can tell a recreated source from a restored one.
+		if t.dest.origin.incarnation == 0 {
 			t.dest.noteReplaced(recreated)
 		}
 		t.enter(unaligned)
@@ -137,7 +140,8 @@ func conflictKey(source, target head) string { return source.history() + " " + t
 // update copies what the destination lacks, and verifies it.
 func (t *transfer) update(ctx context.Context, source, target head, d depth) error {
 	t.dest.noteIdentity(source, target)
-	resumed := t.state == copying && t.cursor.continues(source, target, d) // otherwise this call reads both streams
+	// Unless it resumes, this call reads both streams.
+	resumed := t.state == copying && t.cursor.continues(source, target, d)
 	if !resumed {
 		t.enter(unaligned)
 		c, err := (&aligner{&t.task, &t.dest, source, target}).attach(ctx)
@@ -151,7 +155,8 @@ func (t *transfer) update(ctx context.Context, source, target head, d depth) err
 		return err
 	}
 	if t.dest.mayBeSource && source.Next == target.Next && !t.dest.origin.covers(target) {
-		t.dest.origin.created = false // a comparison with itself would pass anybody's data off as the source's
+		// A comparison with itself would pass anybody's data off as the source's.
+		t.dest.origin.created = false
 	}
 	c := t.cursor
 	c.mirror.observe(target)
@@ -240,7 +245,8 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source, target head
 	if err := dest.loadOrigin(ctx, target); err != nil {
 		return err
 	}
-	if o := dest.origin; o.floor != known.floor || o.fold != known.fold || o.partial && o.end != known.end { // by another run
+	if o := dest.origin; o.floor != known.floor || o.fold != known.fold || o.partial && o.end != known.end {
+		// Another run has changed the origin.
 		return errChanged
 	}
 	switch own := (c.kind == differs || c.kind == longer) && dest.origin.covers(target); {
@@ -252,7 +258,8 @@ func (t *transfer) resolve(ctx context.Context, c *conflict, source, target head
 	switch {
 	case c.kind == outdated || dest.replaced != "":
 		t.enter(replacing)
-		afterRestore := source.incarnation >= dest.origin.incarnation+restoreGap // which lowers the usage
+		// A restore lowers the usage.
+		afterRestore := source.incarnation >= dest.origin.incarnation+restoreGap
 		if err = dest.remove(ctx, target, dest.replaced == recreated && !afterRestore); err == nil {
 			dest.forget()
 			t.report.warn("%v, so it is copied again", c)

@@ -262,7 +262,8 @@ func TestRunbooksWithManualSteps(t *testing.T) {
 	a.refuses(". /etc/ursula/machine.env; "+strings.TrimSpace(steps[1])+` --region "$REGION"`, "403")
 	d.store.change(func(map[string]object) { d.store.denied = d.store.denied[:len(d.store.denied)-1] })
 	a.run("BUCKET=" + bucketName + "; AWS_ACCESS_KEY_ID=" + operatorKey + "\n" + steps[1])
-	await(t, func(ctx context.Context) error { return d.at["b"].whole(ctx, 2) }) // despite the old member list of c
+	// This must succeed despite the old member list of c.
+	await(t, func(ctx context.Context) error { return d.at["b"].whole(ctx, 2) })
 	d.launch("c")
 	d.expect("12")
 }

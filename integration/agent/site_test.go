@@ -122,7 +122,8 @@ func (a address) whole(ctx context.Context, members int) error {
 	if len(s.Members) != members {
 		return fmt.Errorf("%d members are not %d", len(s.Members), members)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", a.clients) // opens only after the node has checked its store
+	// The port opens only after the node has checked its store.
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", a.clients)
 	if err != nil {
 		return err
 	}

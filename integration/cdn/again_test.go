@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	rounds  = 60 // of creation and deletion
+	rounds  = 60 // rounds of creation and deletion
 	size    = 7  // bytes of a record
-	records = 30 // of a stream
+	records = 30 // records per stream
 )
 
 // incarnation is the text of the nth stream of a name: its number, again and again.

@@ -57,7 +57,7 @@ type fakeNodes struct {
 	unready           atomic.Bool
 	refusals, crashes atomic.Int64  // counts of failed health checks, and of requests for /crash
 	held, release     chan struct{} // a request below /slow has arrived, and may finish
-	abandoned         atomic.Int64  // how many of those the proxy has given up
+	abandoned         atomic.Int64  // requests below /slow that the proxy has abandoned
 }
 
 func newFakeNodes(t *testing.T) *fakeNodes {
@@ -168,7 +168,8 @@ func (n *fakeNodes) finishesWhileUnready(p proxy) {
 		if p.name != "nginx" {
 			return n.refusals.Load() >= int64(3*len(n.servers))
 		}
-		p.expect(http.StatusNoContent, http.MethodPost, p.url+"/", "1") // nginx checks only for a request, and then skips the node
+		// nginx checks only for a request, and then skips the node.
+		p.expect(http.StatusNoContent, http.MethodPost, p.url+"/", "1")
 		return n.refusals.Load() >= int64(len(n.servers))
 	})
 	n.finish(p, result)

@@ -13,7 +13,8 @@ import (
 
 // bucketReads reads a closed stream in a bucket several times. Only the first read reaches the server.
 func (s *site) bucketReads(t *testing.T) {
-	if _, err := s.open.Create(t.Context(), "/open", nil); err != nil { // it may exist from the test of another cache
+	// The bucket may exist from the test of another cache.
+	if _, err := s.open.Create(t.Context(), "/open", nil); err != nil {
 		t.Fatal(err)
 	}
 	stream := "/open/" + strings.ReplaceAll(t.Name(), "/", "-")

@@ -13,8 +13,8 @@ import (
 // their tags and asks whether they still hold.
 type client struct {
 	base    string
-	token   string // its credential; may be ""
-	coding  string // that it accepts; may be ""
+	token   string // credential; may be ""
+	coding  string // accepted content coding; may be ""
 	http    http.Client
 	kept    map[string]wire.Reply
 	forgets bool // keeps no answers

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	readers = 100 // at once
-	few     = 5   // requests to the server for those of all readers: some come late on a busy machine
+	readers = 100 // concurrent readers
+	// few is how many of the readers' requests may reach the server: some come late on a busy machine.
+	few = 5
 )
 
 // equalReads has many readers catch up with a stream at once.

@@ -56,7 +56,7 @@ func (p proxy) endsHeldRequests() bool { return p.name != "nginx" && p.name != "
 type failover struct {
 	t       *testing.T
 	cluster *cluster.Cluster
-	direct  wire.Patient // of node 1
+	direct  wire.Patient // client of node 1
 	proxies []proxy
 }
 
@@ -232,7 +232,7 @@ func (v visitor) reconnect(request *http.Request) error {
 func (p proxy) client() *wire.Client { return wire.Over(p.url, p.transport) }
 
 const (
-	pace = 100 * time.Millisecond // between a writer's appends
+	pace = 100 * time.Millisecond // interval between a writer's appends
 	// steady is how many appends in a row must succeed. A proxy that chose among three nodes at random would
 	// miss the faulty one that often in one of 190,000 attempts.
 	steady = 30
@@ -244,7 +244,7 @@ type writer struct {
 	stream   string
 	sent     sync.WaitGroup
 	mu       sync.Mutex
-	statuses []int // of the appends in the order of sending; 0 while there is no response
+	statuses []int // status of each append in sending order; 0 while there is no response
 }
 
 func message(i int) string { return fmt.Sprintf("<%d>", i) }

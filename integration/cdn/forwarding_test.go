@@ -60,7 +60,8 @@ func keepsLinks(v visitor, proxy string, setsScheme bool) {
 // keepsPaths sends names that are invalid, unless a proxy cleans them, and one that changes if it is decoded twice.
 func keepsPaths(v visitor, proxy string) {
 	for _, name := range []string{"a//b", "a/./b", "a/x/../b", "a/%2e%2e/b"} {
-		for _, method := range []string{"PUT", "POST"} { // appends take another route through some proxies
+		// Appends take another route through some proxies.
+		for _, method := range []string{"PUT", "POST"} {
 			if reply := v.expect(http.StatusBadRequest, method, proxy+wire.Root+name, "1"); !isFromServer(reply) {
 				v.t.Errorf("%s %s: %v", method, name, reply)
 			}

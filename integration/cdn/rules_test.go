@@ -74,7 +74,8 @@ type gate struct {
 func (g gate) raw(method, target, body string, fields ...wire.Field) wire.Reply {
 	g.t.Helper()
 	request := g.request(method, g.proxy, body, fields...)
-	if request.URL.Opaque = target; strings.HasPrefix(target, "//") { // net/http would take what follows for a host
+	if request.URL.Opaque = target; strings.HasPrefix(target, "//") {
+		// net/http would take what follows for a host.
 		request.URL.Opaque, request.URL.Path = "", target
 	}
 	return g.send(request)
@@ -252,7 +253,8 @@ func (g gate) keepsBodiesInTheirBucket() {
 		g.raw("PUT", subscription+"w", fmt.Sprintf(`{"type":"pull-wake","pattern":"0","wake_stream":%q}`, name))
 		g.expect(http.StatusNoContent, "POST", g.proxy+"/public/0", "3")
 		reply := g.raw("PUT", subscription, fmt.Sprintf(`{"type":"pull-wake","streams":[%q],"wake_stream":"wakes"}`, name))
-		if !isFromServer(reply) || regexp.MustCompile(`"acked_offset":"0*[1-9]\d*_`).Match(reply.Body) { // it begins at the tail of a stream that it finds
+		// A subscription begins at the tail of a stream that it finds.
+		if !isFromServer(reply) || regexp.MustCompile(`"acked_offset":"0*[1-9]\d*_`).Match(reply.Body) {
 			g.t.Errorf("a subscription to %s: %v", name, reply)
 		}
 	}

@@ -15,7 +15,8 @@ func (s *site) tailTogether(t *testing.T) {
 	stream := "open/" + t.Name()
 	must(t, s.open.Create, stream, "text")
 	target := fmt.Sprintf("%s%s?offset=-1&together=%d", wire.Root, stream, readers)
-	newClient(t, s.cache).get(t, target) // from which the cache learns that it may not keep the answer
+	// This request teaches the cache that it may not store the response.
+	newClient(t, s.cache).get(t, target)
 	for _, r := range s.together(t, target) {
 		if string(r.Body) != "text" || !r.UpToDate() {
 			t.Errorf("read %v", r)
@@ -27,7 +28,8 @@ func (s *site) tailTogether(t *testing.T) {
 func (s *site) tail(t *testing.T) {
 	stream := "open/" + t.Name()
 	through, reader := wire.New(s.cache), newClient(t, s.cache)
-	if r := reader.get(t, wire.Root+stream); r.Status != http.StatusNotFound { // which no cache may keep
+	// No cache may store this 404.
+	if r := reader.get(t, wire.Root+stream); r.Status != http.StatusNotFound {
 		t.Errorf("before its creation: %v", r)
 	}
 	must(t, s.open.Create, stream, "")

@@ -43,7 +43,8 @@ func TestDigestsBite(t *testing.T) {
 // checker does not know. Once it knows, it finds no fault.
 func TestExpiryBite(t *testing.T) {
 	harness.ParallelBusy(t)
-	const ahead, ttl = 2 * time.Hour, time.Hour // and not how long a start takes
+	// Use hours, so that the result does not depend on how long a start takes.
+	const ahead, ttl = 2 * time.Hour, time.Hour
 	c := cluster.Start(t, cluster.Config{Alone: true, Args: serveFlags()})
 	client, begin := wire.New(c.Node(1).URL()), time.Now()
 	create := linear.Op{Stream: "s", Kind: linear.Create, Outcome: linear.OK, TTL: ttl}
@@ -85,7 +86,8 @@ func TestHistoriesBite(t *testing.T) {
 	}
 	c.Recover()
 	breaches := map[linear.Breach]int{}
-	for breaches[linear.NotLinear] < 3 && ctx.Err() == nil { // until they have looked at what is left
+	// Continue until the clients have seen what is left.
+	for breaches[linear.NotLinear] < 3 && ctx.Err() == nil {
 		work, stop := context.WithTimeout(ctx, time.Second)
 		workload.Run(work)
 		stop()

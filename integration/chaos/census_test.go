@@ -16,9 +16,9 @@ import (
 // one it may be missing by chance.
 type census struct {
 	faulty time.Duration            // how long there were faults
-	during map[string]int           // what succeeded before the last of them was over
+	during map[string]int           // successes before the last fault ended
 	lasted map[string]time.Duration // how long each sort of fault was there
-	felt   map[string]int           // how often somebody felt it
+	felt   map[string]int           // how often each sort of fault had an effect
 	apart  int                      // appends that succeeded while the store failed
 }
 

@@ -83,7 +83,7 @@ func TestOtherDeployments(t *testing.T) {
 	deployments := []struct {
 		name   string
 		config func(*testing.T) cluster.Config
-		share  int // of the seeds: one in so many
+		share  int // the deployment runs one in this many seeds
 	}{
 		{"store", withStore, 3},
 		{"one node", func(*testing.T) cluster.Config { return cluster.Config{Alone: true, Args: serveFlags()} }, 3},

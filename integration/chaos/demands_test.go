@@ -18,7 +18,7 @@ func TestFaultsWithoutEffectAreFound(t *testing.T) {
 		kind    linear.Kind
 		outcome linear.Outcome
 		node    int
-		invoked time.Duration // after the fault began
+		invoked time.Duration // time since the fault began
 		denied  bool
 	}{
 		{nemesis.Kill, linear.Head, linear.OK, 1, at, true},

@@ -33,7 +33,8 @@ func tally(h *linear.History) string {
 // needed more than the log.
 func snapshots(c *cluster.Cluster) (counts []int) {
 	for _, node := range c.Nodes() {
-		found, _ := filepath.Glob(filepath.Join(node.Dir(), "groups", "*", "*.snap")) // the pattern is sound
+		// The pattern is valid.
+		found, _ := filepath.Glob(filepath.Join(node.Dir(), "groups", "*", "*.snap"))
 		counts = append(counts, len(found))
 	}
 	return counts

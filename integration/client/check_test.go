@@ -41,7 +41,8 @@ func TestCheckOfABucketAndARelay(t *testing.T) {
 	root, _ := url.Parse(server.URL() + "/v1/buckets/docs/stream")
 	relay := httptest.NewServer(http.StripPrefix("/api/streams", httputil.NewSingleHostReverseProxy(root)))
 	defer relay.Close()
-	output, err := runCheck(t, nil, relay.URL+"/api/streams/") // clients cannot tell that this is a root
+	// Clients cannot tell that this is a root.
+	output, err := runCheck(t, nil, relay.URL+"/api/streams/")
 	if err != nil || strings.Count(output, "\nok ") != 24 || !strings.Contains(output, "Documents will not work") {
 		t.Errorf("%v\n%s", err, output)
 	}

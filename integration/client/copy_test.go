@@ -293,7 +293,8 @@ func TestCopyKeepsTheAppendsOfABinaryDocument(t *testing.T) {
 	for i := range 600 {
 		offsets = append(offsets, s.do("POST", "doc", asBytes, fmt.Sprint(i)).Next())
 	}
-	for _, size := range []int{3 << 20, 3 << 20, 1} { // larger than a batch, and across the end of a page
+	// These appends are larger than a batch, and cross the end of a page.
+	for _, size := range []int{3 << 20, 3 << 20, 1} {
 		s.do("POST", "doc", asBytes, noise(size))
 	}
 	parts := func(name string) []string {
@@ -301,7 +302,8 @@ func TestCopyKeepsTheAppendsOfABinaryDocument(t *testing.T) {
 		_, parameters, _ := mime.ParseMediaType(reply.Header.Get("Content-Type"))
 		return strings.Split(string(reply.Body), parameters["boundary"])
 	}
-	for _, snapshot := range []string{"", offsets[7], offsets[590]} { // published after its data was copied
+	// Each snapshot is published after its data was copied.
+	for _, snapshot := range []string{"", offsets[7], offsets[590]} {
 		if snapshot != "" {
 			s.do("PUT", "__ds/snapshot/doc?offset="+snapshot, asText, "state")
 			s.do("POST", "doc", asBytes, "more")

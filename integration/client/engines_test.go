@@ -52,7 +52,8 @@ func TestEngines(t *testing.T) {
 					runSuite(t, project, env, suite+".test.js")
 					return
 				}
-				open := deployment.Standalone(t, "--sse-rotate", "1h", "--compress-sse") // the editor has no credential
+				// The editor has no credential.
+				open := deployment.Standalone(t, "--sse-rotate", "1h", "--compress-sse")
 				env = append(env, "URSULA_TEST_OPEN_URL="+address(open.URL()), "URSULA_TEST_OPEN_NODE_URL="+open.URL(), "URSULA_TEST_OPEN_FAIL_URL="+serve(t, open))
 				runSuite(t, ".", env, "pages.js")
 			})

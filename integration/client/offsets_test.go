@@ -111,7 +111,8 @@ func stateLiveReads(o *observer) {
 	for _, body := range []string{inserts("b"), inserts("c", "d", "e"), `[1,{"headers":{"control":"reset","offset":"mine"}},2]`} {
 		polled := make(chan wire.Reply, 1)
 		go func(from string) {
-			reply, _ := wire.New(o.url).Poll(o.t.Context(), o.root+"s", from) // an empty body fails in decode
+			// An empty body fails in decode.
+			reply, _ := wire.New(o.url).Poll(o.t.Context(), o.root+"s", from)
 			polled <- reply
 		}(tail)
 		tail = o.append("s", body)
@@ -128,7 +129,8 @@ func stateForks(o *observer) {
 	o.fork("whole", "s", second, 0)
 	o.fork("cut", "s", first, 3)
 	o.fork("cut-at-end", "s", first, 4)
-	o.fork("cut-first", "s", "0000000000000000_0000000000000000", 1) // Electric's agents send this offset for the start
+	// Electric's agents send this offset for the start.
+	o.fork("cut-first", "s", "0000000000000000_0000000000000000", 1)
 	o.inspect("cut")
 	for _, name := range []string{"whole", "cut", "cut-at-end", "cut-first"} {
 		o.append(name, inserts("x", "y"))

@@ -240,7 +240,8 @@ func installPacked(t *testing.T, peerSuffix string) string {
 	check(os.CopyFS(project, os.DirFS(filepath.Join(sdk, "test"))))
 	check(os.WriteFile(filepath.Join(project, "package.json"), []byte(`{"type":"module"}`), 0o600))
 	check(os.MkdirAll(packed, 0o700))
-	runIn(t, sdk, nil, "npm", "pack", "--offline", "--ignore-scripts", "--pack-destination", project) // make has built it
+	// The SDK has already been built by make.
+	runIn(t, sdk, nil, "npm", "pack", "--offline", "--ignore-scripts", "--pack-destination", project)
 	archives, _ := filepath.Glob(filepath.Join(project, "*.tgz"))
 	runIn(t, packed, nil, "tar", append([]string{"--strip-components=1", "-xzf"}, archives...)...)
 	var install func(name, alias string)

@@ -34,7 +34,8 @@ func TestSDKSubscriptions(t *testing.T) {
 	t.Run("manual of workers", func(t *testing.T) { runSubscribers(t, project, "", "worker-manual.js") })
 	t.Run("worker model", func(t *testing.T) { runSubscribers(t, project, "", "worker-model.js", modelSeeds("1-8", "1-80")) })
 	t.Run("webhook", func(t *testing.T) { runSubscribers(t, project, "", "webhook.js") })
-	t.Run("worker with 0.4", func(t *testing.T) { // which neither repeats a wake nor reports skipped data
+	// Release 0.4 neither repeats a wake nor reports skipped data.
+	t.Run("worker with 0.4", func(t *testing.T) {
 		runSubscribers(t, project, harness.Release(t, harness.FourthRelease), "worker.js", "URSULA_TEST_FOURTH_RELEASE=1")
 	})
 }

@@ -77,7 +77,8 @@ func TestApplicationSettingsAfterAnUpgrade(t *testing.T) {
 		})
 	}
 
-	for _, name := range []string{doc, bare, "/forks/log"} { // an edge reads the end of an open stream from a node
+	// An edge reads the end of an open stream from a node.
+	for _, name := range []string{doc, bare, "/forks/log"} {
 		ok(edge.Do(ctx, http.MethodPost, name, nil, wire.Closing()))
 	}
 	want := map[string]string{

@@ -50,7 +50,8 @@ func (v *viewer) await(message string) (got string, err error) {
 // It returns an offset of the first server.
 func exchangeCursors(t *testing.T, offset string, servers ...*Node) (next string) {
 	t.Helper()
-	harness.Await(t, func(ctx context.Context) error { // messages may be lost until the servers have connected
+	// Messages may be lost until the servers have connected.
+	harness.Await(t, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 		defer cancel()
 		var viewers []*viewer
@@ -113,7 +114,8 @@ func TestAwarenessSurvivesANode(t *testing.T) {
 	offset := exchangeCursors(t, "now", c.All()...)
 	for id := 1; id <= 3; id++ {
 		c.Node(id).Kill()
-		offset = exchangeCursors(t, offset, c.Node(id%3+1), c.Node((id+1)%3+1), edge) // the offset is the dead node's
+		// The offset is the dead node's.
+		offset = exchangeCursors(t, offset, c.Node(id%3+1), c.Node((id+1)%3+1), edge)
 		c.Node(id).Restart()
 	}
 	exchangeCursors(t, offset, c.All()...)

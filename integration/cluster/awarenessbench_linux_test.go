@@ -17,7 +17,7 @@ import (
 // The load of BenchmarkCursorMoves. Each document has a writer at one node and an SSE reader at the next.
 const (
 	editors     = 60
-	movesEach   = 60                    // in a round
+	movesEach   = 60                    // moves per editor in a round
 	movePause   = 50 * time.Millisecond // 20 a second, as a throttled mouse
 	moveBytes   = 100
 	cursorTurns = 5

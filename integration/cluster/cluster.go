@@ -28,19 +28,25 @@ import (
 
 // Config describes a cluster. The zero value is three nodes with default settings.
 type Config struct {
-	Nodes          int
-	InitialMembers int                     // 0 means all nodes; Join launches the others; a single one starts standalone
-	Alone          bool                    // one node, started without the flags of a cluster
-	Args           []string                // further flags of every node's "ursula serve"
-	Edges          int                     // in front of the nodes; Launch does not wait for them either
-	EdgeArgs       []string                // further flags of every "ursula edge"
-	Binary         string                  // for the nodes' first start; "" means the one under test
-	Own            func(node int) []string // returns further flags for one node; may be nil
-	Host           func(node int) string   // returns the loopback address of one node's public port; may be nil
-	S3             *s3server.Server        // hosts a new object store; if nil, cold objects stay on the nodes' disks
-	Versioned      bool                    // that store keeps versions, which S3 must support
-	Seed           uint64                  // for network delays and losses
-	DiskBytes      int64                   // size of each node's own disk; 0 leaves them on the shared one
+	Nodes int
+	// InitialMembers is the number of initial members; 0 means all nodes. Join launches the others. A single one starts standalone.
+	InitialMembers int
+	Alone          bool     // one node, started without the flags of a cluster
+	Args           []string // further flags of every node's "ursula serve"
+	// Edges is the number of edges in front of the nodes. Launch does not wait for them.
+	Edges    int
+	EdgeArgs []string // further flags of every "ursula edge"
+	// Binary is the program for the nodes' first start; "" means the one under test.
+	Binary string
+	Own    func(node int) []string // returns further flags for one node; may be nil
+	// Host returns the loopback address of one node's public port; may be nil.
+	Host func(node int) string
+	// S3 hosts a new object store; if nil, cold objects stay on the nodes' disks.
+	S3        *s3server.Server
+	Versioned bool   // version the object store; S3 must support it
+	Seed      uint64 // seed for network delays and losses
+	// DiskBytes is the size of each node's own disk; 0 leaves them on the shared one.
+	DiskBytes int64
 }
 
 // Cluster is a set of nodes and their network. Except for address lookups, its methods must be called from the test's goroutine.
@@ -51,7 +57,7 @@ type Cluster struct {
 	edges   []*Node
 
 	config    Config
-	addresses []string // at which the nodes listen for each other
+	addresses []string // the nodes' peer listen addresses
 }
 
 // Start launches all nodes and returns when all are ready.

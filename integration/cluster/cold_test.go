@@ -42,7 +42,8 @@ func TestANewMemberCountsWhenItHasTheColdObjects(t *testing.T) {
 		show(t, filepath.Join(other.Dir(), hidden))
 	}
 	awaitCaughtUp(t, c, node)
-	harness.Await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) }) // one may be on its way to all of them
+	// An object may still be on its way to all nodes.
+	harness.Await(t, func(context.Context) error { return sameObjects(t, c.Nodes()...) })
 	requireWithout(t, c, writers, others[1])
 }
 

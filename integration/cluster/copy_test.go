@@ -59,7 +59,8 @@ func TestCopyOfBucketsWithSettings(t *testing.T) {
 			}
 		}
 	}
-	trim := func(client wire.Patient, keep string) { // a server's first such setting starts a pass of retention at once
+	// A server's first such setting starts a pass of retention at once.
+	trim := func(client wire.Patient, keep string) {
 		t.Helper()
 		before := ok(client.Head(ctx, rows)).Header.Get(retained)
 		configureBucket(t, client, "/apps", `{"keep_bytes":`+keep+`}`)

@@ -18,7 +18,7 @@ import (
 func TestAForgetfulDiskIsRefused(t *testing.T) {
 	harness.Parallel(t)
 	for _, c := range []struct {
-		lost  string // below the node's directory
+		lost  string // path to remove, relative to the node's directory
 		words []string
 	}{{"journal", []string{"journal", "missing", "replace"}}, {".", []string{"disk", "replace 3="}}} {
 		t.Run(c.lost, func(t *testing.T) {

@@ -19,7 +19,8 @@ func TestAnUpgradeIsRolledBackAndResumed(t *testing.T) {
 	const newest = 7 // the feature version of this build
 
 	for _, from := range harness.ReleasesFrom(1) { // 0.1 has no rolling upgrade
-		conditional := http.StatusPreconditionFailed // the status of an append with an unmet If-Match
+		// conditional is the status of an append with an unmet If-Match.
+		conditional := http.StatusPreconditionFailed
 		if from.FeatureVersion < 2 {
 			conditional = http.StatusServiceUnavailable
 		}

@@ -53,7 +53,8 @@ func TestEarlierEdgesServeStoredIdentities(t *testing.T) {
 			}
 			head, _ := client.Head(ctx, name)
 			created, _ := client.Create(ctx, name, nil, wire.Closing(), wire.Field{Name: "Stream-Attrs", Value: `{"title":"t"}`})
-			for _, reply := range []wire.Reply{head, created} { // from the manifest, and from a node
+			// One response comes from the manifest, the other from a node.
+			for _, reply := range []wire.Reply{head, created} {
 				if got := reply.Header.Get("Stream-Identity"); got != "doc-1" {
 					return fmt.Errorf("%s has the identity %q: %v", name, got, reply)
 				}

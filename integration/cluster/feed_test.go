@@ -61,7 +61,8 @@ func followAtEdges(t *testing.T, c *Cluster, stream string) {
 		offset := last.Next()
 		for i, edge := range c.Edges() {
 			polls.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // before the poll's own timeout
+				// This expires before the poll's own timeout.
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				reply, err := wire.New(edge.URL()).Poll(ctx, stream, offset)
 				for err == nil && reply.Status == http.StatusServiceUnavailable {

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	reusedNames   = 4 // each has its writer and its readers
+	reusedNames   = 4 // each name has its own writer and readers
 	recordBytes   = 8
 	recordsOfEach = 2000
 )

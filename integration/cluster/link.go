@@ -14,11 +14,12 @@ import (
 
 // Conditions describes the faults of one direction of a link.
 type Conditions struct {
-	Blocked bool          // all data is silently held back
-	NoBulk  bool          // like Blocked, but only for tail events (NATS), snapshots and cold objects
-	Delay   time.Duration // added latency
-	Jitter  time.Duration // the maximum random latency on top of Delay
-	Loss    float64       // the fraction of packets that need retransmission
+	Blocked bool // all data is silently held back
+	// NoBulk is like Blocked, but only for tail events (NATS), snapshots and cold objects.
+	NoBulk bool
+	Delay  time.Duration // added latency
+	Jitter time.Duration // the maximum random latency on top of Delay
+	Loss   float64       // the fraction of packets that need retransmission
 }
 
 // resend is the delay of a lost packet: TCP's retransmission timeout.

@@ -50,7 +50,8 @@ func TestAClusterOfTheFirstReleaseIsMigrated(t *testing.T) {
 }
 
 func hasSnapshot(node *Node) bool {
-	found, _ := filepath.Glob(filepath.Join(node.Dir(), "groups", "*", "*.snap")) // the pattern is valid
+	// The pattern is valid.
+	found, _ := filepath.Glob(filepath.Join(node.Dir(), "groups", "*", "*.snap"))
 	return len(found) > 0
 }
 

@@ -19,9 +19,9 @@ const outside = 0
 type Network struct {
 	ctx     context.Context
 	proxies []*proxy
-	links   map[[2]int]*link // from, to
+	links   map[[2]int]*link // keyed by {from, to}
 	hosts   map[string]int   // node numbers by IP address
-	flows   sync.Map         // its keys are the open connections, as *flow
+	flows   sync.Map         // set of open connections, keyed by *flow
 }
 
 // NewNetwork returns a network to the nodes that will listen at the given addresses. Each must
@@ -132,7 +132,7 @@ const dialWithin = 5 * time.Second
 type proxy struct {
 	network *Network
 	node    int
-	address string // that peers dial
+	address string // address that peers dial
 	target  string
 
 	mu       sync.Mutex

@@ -17,7 +17,7 @@ import (
 type operator struct {
 	t      *testing.T
 	file   string
-	admin  string // of all nodes
+	admin  string // admin addresses of all nodes
 	secret string // a file
 }
 

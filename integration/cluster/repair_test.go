@@ -223,7 +223,8 @@ func TestRepairNamesAllDamagedRoots(t *testing.T) {
 func TestRepairTakesACopiedBackupAndNamesWhatItLacks(t *testing.T) {
 	harness.Parallel(t)
 	p := startPatient(t, s3server.Start(t), Config{Alone: true})
-	young := newScribe(t, p.Cluster, "young", 20) // no digest proves its first line, once the second is lost
+	// No digest proves its first line, once the second is lost.
+	young := newScribe(t, p.Cluster, "young", 20)
 	young.write(t, 1)
 	p.backUpAndCompact()
 	copied := "dir:" + t.TempDir()

@@ -108,7 +108,8 @@ func TestRootsDuringAnUpgrade(t *testing.T) {
 	answers(t, c.Node(1).URL(), "PUT", "/acme/__ds/old", "1", http.StatusCreated, "")
 	answers(t, c.Node(1).URL(), "PUT", "/acme/run/log", "2", http.StatusCreated, "")
 	keys := answers(t, c.Node(1).URL(), "GET", "__ds/jwks.json", "", http.StatusOK, "kid")
-	for i := range 8 { // the earlier nodes look for most of them in another group than the edge does
+	// The earlier nodes look for most of these streams in another group than the edge does.
+	for i := range 8 {
 		list := fmt.Sprintf(`{"streams":[{"stream_id":"a/b/%d"}]}`, i)
 		answers(t, c.Edges()[0].URL(), "POST", "/acme/streams?live=sse", list, http.StatusOK, "stream-not-found")
 	}

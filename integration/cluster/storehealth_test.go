@@ -195,7 +195,8 @@ func TestAnOutageOfTheStoreForAll(t *testing.T) {
 	requireAge := func(when string) {
 		t.Helper()
 		least := time.Since(acknowledged).Truncate(time.Second).Seconds()
-		awaitStoreLag(t, c, func(lag float64) bool { // a leadership may be on its way between two scrapes
+		// A leadership may be on its way between two scrapes.
+		awaitStoreLag(t, c, func(lag float64) bool {
 			if lag != 0 && (lag < least || lag > time.Since(began).Seconds()+1) {
 				t.Fatalf("%s: the lag is %v s, and the change is %v old", when, lag, time.Since(began))
 			}

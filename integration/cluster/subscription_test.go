@@ -23,7 +23,7 @@ var errPending = errors.New("not all was acknowledged")
 // the end all that was written is acknowledged.
 func TestSubscriptionsSurviveTheirLeader(t *testing.T) {
 	harness.Parallel(t)
-	const count = 8 // over 4 groups
+	const count = 8 // spread over 4 groups
 	c := Start(t, Config{Args: append(smallFlags(), "--allow-loopback-webhooks")})
 	writers, endpoint := scribes(t, c, 4, 100), newHook(t)
 	for i := range count {

@@ -17,14 +17,14 @@ import (
 // when a command asks for it. It owns the nodes until it is dismissed.
 type supervisor struct {
 	nodes  []*Node
-	orders map[int]chan struct{} // of the nodes that are started when somebody asks
-	pipe   io.Closer             // on which orders come
+	orders map[int]chan struct{} // start requests for the nodes that start on demand
+	pipe   io.Closer             // pipe that delivers the start requests
 	heard  chan int              // nodes that were asked for, in that order
 	stop   context.CancelFunc
 	all    sync.WaitGroup
 
 	mu     sync.Mutex
-	starts map[int]int // of each node
+	starts map[int]int // number of starts of each node
 	faults []error
 }
 

@@ -9,12 +9,12 @@ import (
 // tally is what befell the clients of one kind. It is safe for concurrent use.
 type tally struct {
 	mu       sync.Mutex
-	requests int           // that were answered in the end
+	requests int           // requests that were eventually answered
 	refused  int           // attempts that were answered 503
 	broken   int           // attempts that got no answer, or not all of it
 	redials  int           // connections that replaced a closed one
 	ends     int           // live reads that the server ended in order
-	longest  time.Duration // from a request to its answer, with its repetitions
+	longest  time.Duration // highest request latency, including retries
 	failures []string
 }
 

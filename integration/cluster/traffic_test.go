@@ -38,8 +38,8 @@ type traffic struct {
 	writing, waiting, following, reading tally // waiting: producers that are loyal
 
 	stop     context.CancelFunc
-	all      sync.WaitGroup // of those who end when they are told to
-	watching sync.WaitGroup // of those who end with the streams
+	all      sync.WaitGroup // clients that stop on request
+	watching sync.WaitGroup // clients that stop when the streams end
 }
 
 // drive starts the clients: two producers and two live readers of each of the streams,

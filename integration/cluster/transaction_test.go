@@ -16,7 +16,7 @@ var booked = []string{"journal", "queue"}
 // bookkeeper writes each of its lines to two streams, by one transaction that it repeats until any node acknowledges it.
 type bookkeeper struct {
 	scribe
-	key string // of both streams, with their bucket
+	key string // affinity key of both streams, with their bucket
 }
 
 func newBookkeeper(t *testing.T, c *Cluster, key string) *bookkeeper {

@@ -28,7 +28,8 @@ func TestMembersOfTwoBuilds(t *testing.T) {
 	ok(client.Create(t.Context(), "/rooms", []byte(`{"compact_state":true}`), asJSON))
 	ok(client.Create(t.Context(), rows, array(updates(0, 100, 10)), asJSON))
 	awaitHead(t, client, rows, "Stream-Compacted-Offset", "Stream-Next-Offset")
-	for _, step := range []struct{ upgraded, late int }{{3, 3}, {2, 1}} { // who is late gets a snapshot of the other build
+	// The late node gets a snapshot from the other build.
+	for _, step := range []struct{ upgraded, late int }{{3, 3}, {2, 1}} {
 		upgrade(c.Node(step.upgraded))
 		late := c.Node(step.late)
 		late.Kill()

@@ -72,7 +72,8 @@ func (s suite) execute(t *testing.T, r run) (string, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	output, err := cmd.CombinedOutput()
 	if state := cmd.ProcessState; state != nil {
-		_ = syscall.Kill(-state.Pid(), syscall.SIGKILL) // a test that times out leaves its servers running
+		// A test that times out leaves its servers running.
+		_ = syscall.Kill(-state.Pid(), syscall.SIGKILL)
 		t.Logf("%.1f s of CPU time", (state.UserTime() + state.SystemTime()).Seconds())
 	}
 	return string(output), err

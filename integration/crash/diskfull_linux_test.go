@@ -69,7 +69,8 @@ func againInNamespace(t *testing.T) {
 }
 
 func diskFull(t *testing.T, dir string) {
-	args := append(smallFlags(), "--groups", "1", "--cold-compress", "off") // the appends must fill the disk
+	// The appends must fill the disk.
+	args := append(smallFlags(), "--groups", "1", "--cold-compress", "off")
 	server := harness.Start(t, harness.Config{Engine: "raft-wal", Dir: filepath.Join(dir, "data"), Args: args})
 	const victim = "full/victim"
 	w := newFullDisk(t, server, "full/kept", largeAppend)

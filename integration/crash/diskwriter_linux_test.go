@@ -26,7 +26,7 @@ type fullDisk struct {
 	client  *clients.Client
 	ballast string
 	kept    string // the stream that it appends to
-	size    int    // of an append
+	size    int    // size of an append
 }
 
 // newFullDisk creates the writer's stream.

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	longestLife  = 700 * time.Millisecond // of a server under load
-	longestStart = 40 * time.Millisecond  // until a kill that hits the recovery
+	longestLife  = 700 * time.Millisecond // longest run of a server under load
+	longestStart = 40 * time.Millisecond  // longest delay of a kill that hits the recovery
 	recoveryKill = 4                      // one life in so many dies while it recovers
 )
 
@@ -51,7 +51,8 @@ func killAndChange(t *testing.T, server *harness.Server, kills int, change func(
 		return !worked(workload) || slices.ContainsFunc(goals, func(reached func() bool) bool { return !reached() })
 	}
 	round := 0
-	for ; (round < kills || unfinished() && round < 10*kills) && !t.Failed(); round++ { // a busy machine needs more
+	// A busy machine needs more rounds.
+	for ; (round < kills || unfinished() && round < 10*kills) && !t.Failed(); round++ {
 		workUntilKilled(t.Context(), server, workload, random)
 		change(random)
 		restart(server, random)

@@ -21,7 +21,8 @@ func goesIntoARegistry(t *testing.T, dist string) {
 		}
 	}
 	said := strings.TrimSpace(run(t, "go", "-C", filepath.Join(tree, "infra", "release"), "tool", "-n", "crane"))
-	crane := said[strings.LastIndexByte(said, '\n')+1:] // on a fresh machine, go reports its downloads first
+	// On a fresh machine, go reports its downloads first.
+	crane := said[strings.LastIndexByte(said, '\n')+1:]
 	address := harness.Address(t, "127.0.0.1")
 	registry := exec.CommandContext(t.Context(), crane, "registry", "serve", "--address", address)
 	log, err := registry.StderrPipe()

@@ -23,7 +23,8 @@ func TestLocalServersIgnoreTheUsersSettings(t *testing.T) {
 			"curl": `[[ $1 == -q && ($no_proxy == '*' || $* == *'--noproxy *'*) ]] || echo "curl takes the real settings" >&2
 				[[ -e $TREE/settings ]]`,
 			"node": `touch "$TREE/asked"`,
-			"cat":  `touch "$TREE/asked"; PATH=${PATH#*:} exec cat "$@"`, // prints the cluster's instructions
+			// cat prints the cluster's instructions.
+			"cat": `touch "$TREE/asked"; PATH=${PATH#*:} exec cat "$@"`,
 		} {
 			if err := os.WriteFile(filepath.Join(tree, "bin", name), []byte("#!/bin/bash\n"+text+"\n"), 0o755); err != nil {
 				t.Fatal(err)

@@ -41,7 +41,8 @@ func versionedTree(t *testing.T) string {
 
 func TestLaterCommitsSortHigher(t *testing.T) {
 	tree := versionedTree(t)
-	versions := []string{"0.1.0", "0.6.0-gbf41286a296c", "0.6.0", "0.7.0-gffffffffffff"} // of earlier builds
+	// These are the versions of earlier builds.
+	versions := []string{"0.1.0", "0.6.0-gbf41286a296c", "0.6.0", "0.7.0-gffffffffffff"}
 	// A rebase gives commits one time, and a wrong clock an earlier one.
 	for _, at := range []int{epoch, epoch, epoch, epoch - 3600, epoch + 1, epoch + 3600} {
 		commit(t, tree, at)
@@ -49,7 +50,8 @@ func TestLaterCommitsSortHigher(t *testing.T) {
 		shell(t, tree, "echo more >>file")
 		versions = append(versions, versionOf(t, tree))
 	}
-	debian := func(version string) string { return strings.Replace(version, "-", "~", 1) } // as in the package
+	// Spell the version as the Debian package does.
+	debian := func(version string) string { return strings.Replace(version, "-", "~", 1) }
 	for i, later := range versions[1:] {
 		shell(t, tree, `set -x; dpkg --compare-versions "$1" lt "$2"`, debian(versions[i]), debian(later))
 	}

@@ -107,7 +107,8 @@ func require(t *testing.T, client *wire.Client, answers []answer) {
 	t.Helper()
 	for _, want := range answers {
 		got := writer{t: t, client: client}.ask(want.Path)
-		if strings.Contains(want.Path, "__ds/subscriptions/") { // the test's claims and appends change these members, and earlier releases lack some
+		if strings.Contains(want.Path, "__ds/subscriptions/") {
+			// The test's claims and appends change these members, and earlier releases lack some.
 			changing := regexp.MustCompile(`,"holder":"w"|,"backlog":\{[^{}]*\}|,"pending_bytes":\d+,"pending_since":"[^"]*"`)
 			got.Body, want.Body = changing.ReplaceAll(got.Body, nil), changing.ReplaceAll(want.Body, nil)
 		}

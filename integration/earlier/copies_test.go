@@ -34,7 +34,8 @@ func (c copied) run(t *testing.T, server string, flags ...string) {
 func TestCopiesAreContinued(t *testing.T) {
 	t.Parallel()
 	for _, name := range archives(t) {
-		if slices.Contains([]string{"bf7faf3", "482e74b", "6ffa975", "070537e", "fb65518"}, name) { // before release 0.4
+		if slices.Contains([]string{"bf7faf3", "482e74b", "6ffa975", "070537e", "fb65518"}, name) {
+			// These builds predate release 0.4.
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -39,7 +39,8 @@ func TestBuckets(t *testing.T) {
 		t.Log(harness.Command(t, nil, "ctl", "restore", "--from", store, "--data", data))
 		var want []answer
 		for _, a := range load(t, filepath.Join(dir, "answers.json")) {
-			if !strings.Contains(a.Path, strings.TrimSuffix(onDisk, "/")) && a.Path != inBucket+"short" { // a restore renews what expires by use
+			// A restore renews what expires by use.
+			if !strings.Contains(a.Path, strings.TrimSuffix(onDisk, "/")) && a.Path != inBucket+"short" {
 				want = append(want, a)
 			}
 		}
@@ -62,7 +63,8 @@ func TestDirectoriesAge(t *testing.T) {
 func scrub(t *testing.T, server *harness.Server) {
 	t.Helper()
 	scrubbed, err := harness.TryCommand(t.Context(), nil, "ctl", "scrub", "--admin", server.AdminURL(), "--secret-file", server.AdminSecret())
-	if !strings.Contains(scrubbed, "files: 1 of 1 nodes") { // it exits with 1, because a fork reads a deleted stream
+	// The command exits with 1, because a fork reads a deleted stream.
+	if !strings.Contains(scrubbed, "files: 1 of 1 nodes") {
 		t.Fatal(scrubbed, err)
 	}
 }

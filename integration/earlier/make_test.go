@@ -25,7 +25,7 @@ var made = flag.String("make", "", "`name` of an archive to make with the progra
 const (
 	groups   = 3
 	inBucket = "first/"  // the folder of the streams that the bucket has
-	onDisk   = "second/" // and of those that came after the restore
+	onDisk   = "second/" // the folder of the streams created after the restore
 	glance   = 100 * time.Millisecond
 )
 
@@ -48,7 +48,8 @@ func TestMake(t *testing.T) {
 	client := wire.New(server.URL())
 	writer{t, client, onDisk}.fill(server.URL())
 	await(t, func() bool {
-		short, err := client.Head(t.Context(), onDisk+"short") // unlike a read, it keeps no stream alive
+		// Unlike a read, HEAD keeps no stream alive.
+		short, err := client.Head(t.Context(), onDisk+"short")
 		return err == nil && short.Status == http.StatusNotFound
 	})
 	answers, err := json.MarshalIndent(ask(t, client, inBucket, onDisk), "", "\t")

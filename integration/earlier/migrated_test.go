@@ -129,8 +129,10 @@ func (w writer) newForks() {
 	w.endsAt(w.create("young", "+", wire.ForkOf(w.folder+"source", legacy(3), 0)...), 4)
 	w.endsAt(w.create("younger", "-", wire.ForkOf(w.folder+"young", legacy(4), 0)...), 5)
 	w.reads("younger", legacy(2), 200, "m+-")
-	w.endsAt(w.create("inside", "", wire.ForkOf(w.folder+"large", legacy(14000), 4)...), 14004) // needs the index of a cold object
-	for offset, status := range map[string]int{legacy(7): 200, legacy(6): 409} {                // the request that created it, and another
+	// This fork needs the index of a cold object.
+	w.endsAt(w.create("inside", "", wire.ForkOf(w.folder+"large", legacy(14000), 4)...), 14004)
+	// Send the request that created the fork, and a different one.
+	for offset, status := range map[string]int{legacy(7): 200, legacy(6): 409} {
 		reply, err := w.client.Create(w.t.Context(), w.folder+"fork", nil, wire.ForkOf(w.folder+"source", offset, 0)...)
 		if err != nil || reply.Status != status {
 			w.t.Errorf("the fork again, at %s: %v (%v), want %d", offset, reply, err, status)

@@ -150,7 +150,8 @@ func (q *queue) finishJob() lease {
 		case slices.Equal(l.pending(), q.waiting):
 			report = fmt.Sprintf(`,"acks":[{"stream":%q,"offset":%q}],"attempts":[{"stream":%q,"offset":%q,"count":%d}]`,
 				l.Streams[0].Path, l.Streams[0].Tail, l.last().Path, l.last().Acked, reportedAttempt)
-		case !retry || !slices.Equal(l.pending(), q.waiting[1:]): // otherwise only the response to the ack was lost
+		// If this case does not match, only the response to the ack was lost.
+		case !retry || !slices.Equal(l.pending(), q.waiting[1:]):
 			q.t.Fatalf("the claim has the jobs %v, want %v", l.pending(), q.waiting)
 		}
 		if q.end(l, report) {

@@ -111,7 +111,8 @@ func ExampleCaddy(t testing.TB, listen string, servers ...Server) string {
 	site := adapt(t, balancing(t, "(nodes) {", servers), map[string]string{
 		"streams.example.com {": fmt.Sprintf("https://:%s {\nbind %s\ntls %[3]s %[3]s", port, host, pem(t)),
 	})
-	const global = "{\nadmin off\nauto_https off\nservers {\nprotocols h1 h2\n}\n}\n" // no HTTP/3: the UDP port is not reserved
+	// No HTTP/3: the UDP port is not reserved.
+	const global = "{\nadmin off\nauto_https off\nservers {\nprotocols h1 h2\n}\n}\n"
 	return "https://" + run(t, listen, "env", "-i", "HOME="+t.TempDir(), find(t, "caddy"), "run", "--config", write(t, global+site), "--adapter", "caddyfile")
 }
 

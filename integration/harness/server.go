@@ -47,7 +47,7 @@ type Config struct {
 	Env    []string // further environment, NAME=value
 	Binary string   // program to start; "" takes the one under test
 	Nodes  string   // if set, "ursula edge" is started in front of these nodes
-	Output *os.File // if set, it gets what the server prints, and Server.Output has nothing
+	Output *os.File // if set, receives the server's output, and Server.Output is empty
 
 	// OwnListeners has the server open its ports itself, as earlier builds always do. Otherwise it
 	// inherits them, and they accept connections from its launch to its exit.
@@ -60,9 +60,9 @@ type Server struct {
 	t             testing.TB
 	config        Config
 	listen, admin string
-	output        *os.File // of all runs; a file, so that a kill loses nothing
+	output        *os.File // output of all runs; a file, so that a kill loses nothing
 	lastOutput    int64    // where the output of the latest run begins
-	process       *process // of the latest run
+	process       *process // process of the latest run
 }
 
 // Start launches a server and waits until it is ready.

@@ -63,7 +63,8 @@ func TestARecoveryTakesThePlaceOfTheNodes(t *testing.T) {
 		if args = strings.Join(strings.Fields(strings.NewReplacer("- ", "", `"`, "").Replace(args)), " "); err != nil || args != want {
 			t.Fatalf("%s runs %s: %v: %s", recovery, args, err, output)
 		}
-		harness.Command(t, nil, append(strings.Fields("ctl "+args), "--help")...) // it has these flags
+		// Check that the command has these flags.
+		harness.Command(t, nil, append(strings.Fields("ctl "+args), "--help")...)
 		if strings.Contains(output, "kind: StatefulSet") || !strings.Contains(output, "claimName: new-prod-ursula-0") || !strings.Contains(output, "resource-policy: keep") {
 			t.Errorf("%s: the nodes run, or the new claim is not kept: %s", recovery, output)
 		}
@@ -200,7 +201,8 @@ func growVolumes(t *testing.T, r *release) {
 	r.api.do(t, "POST", "/apis/storage.k8s.io/v1/storageclasses", object{"metadata": object{"name": "growing"}, "provisioner": "example.com/none", "allowVolumeExpansion": true}, nil)
 	for i := range before {
 		claim := fmt.Sprint(claims, "/data-prod-ursula-", i)
-		r.api.do(t, "PATCH", claim+"/status", object{"status": object{"phase": "Bound"}}, nil) // as a provisioner would
+		// Bind the claim, as a provisioner would.
+		r.api.do(t, "PATCH", claim+"/status", object{"status": object{"phase": "Bound"}}, nil)
 		harness.Await(t, func(ctx context.Context) error {
 			return r.api.try(ctx, "PATCH", claim, object{"spec": object{"resources": object{"requests": object{"storage": "100Gi"}}}}, nil)
 		})

@@ -80,7 +80,7 @@ type kubelet struct {
 	api     *apiServer
 	images  map[string]string // programs by image
 	secrets map[string]string // directories by the name of a Secret
-	dir     string            // with the volumes and the logs
+	dir     string            // directory with the volumes and the logs
 	network string            // first three bytes of the pods' addresses
 
 	mu         sync.Mutex
@@ -90,14 +90,14 @@ type kubelet struct {
 }
 
 type container struct {
-	pod     pod // as of the last sync
+	pod     pod // the pod as of the last sync
 	address string
 	process *exec.Cmd
 	kill    io.Closer
 	exited  chan struct{} // nil before the first start
 	started bool          // the startup probe has succeeded
-	failure error         // of the last probe
-	stopped bool          // it has got SIGTERM
+	failure error         // error of the last probe
+	stopped bool          // the container has received SIGTERM
 }
 
 func (c *container) running() bool {
@@ -227,7 +227,8 @@ func (k *kubelet) syncPod(ctx context.Context, p pod) error {
 		}
 	}
 	ready := k.probe(ctx, c)
-	if c.exited == nil || ready == p.ready() && p.Status.PodIP != "" { // only a pending pod gets its missing claims
+	if c.exited == nil || ready == p.ready() && p.Status.PodIP != "" {
+		// Only a pending pod gets its missing claims.
 		return nil
 	}
 	// The time of the transition is in the past, so that the test does not wait for minReadySeconds.

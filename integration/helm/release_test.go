@@ -32,7 +32,7 @@ type release struct {
 	*kubelet
 	chart   string
 	token   wire.Field
-	streams []string // that have been acknowledged; each contains its name
+	streams []string // acknowledged streams; each contains its name
 }
 
 // installFirstChart installs the chart and the program of release 0.3.

@@ -48,7 +48,8 @@ func TestTheConnectionAboveTheLimit(t *testing.T) {
 	server := harness.Start(t, harness.Config{Args: []string{"--max-connections", "20"}})
 	client := wire.New(server.URL())
 	create(ctx, t, client, "followed")
-	large := []byte(`["` + strings.Repeat("x", 20*mib) + `"]`) // comes whole, and fits into no socket
+	// This message is sent whole, and fits into no socket buffer.
+	large := []byte(`["` + strings.Repeat("x", 20*mib) + `"]`)
 	if reply, err := client.Create(ctx, "large", large, wire.Type("application/json")); err != nil || !reply.OK() {
 		t.Fatalf("create: %v, %v", reply, err)
 	}

@@ -34,7 +34,7 @@ type pair struct {
 	stream        string
 	writer, tail  *wire.Client
 	sent, seen    []byte
-	waits         []time.Duration // from a line to its acknowledgement, with repetitions
+	waits         []time.Duration // time to each line's acknowledgement, including retries
 	refused, ends int
 	evicted       int
 	asked         time.Time // when the writer began its last request

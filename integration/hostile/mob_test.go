@@ -19,7 +19,7 @@ type misdeed struct {
 	name    string
 	clients int
 	commit  func(ctx context.Context, conn net.Conn) error
-	done    *atomic.Int64 // how often it was begun
+	done    *atomic.Int64 // how often the misdeed was begun
 }
 
 const (

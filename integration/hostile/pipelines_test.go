@@ -19,7 +19,8 @@ import (
 // instead of queueing its responses, and go on serving others.
 func TestPipelinesThatAreNeverRead(t *testing.T) {
 	harness.ParallelBusy(t)
-	const clients, mostSent, allowed = 8, 64 * mib, 200 * mib // socket buffers hold much less than mostSent
+	// Socket buffers hold much less than mostSent.
+	const clients, mostSent, allowed = 8, 64 * mib, 200 * mib
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	server := harness.Start(t, harness.Config{})
@@ -32,7 +33,8 @@ func TestPipelinesThatAreNeverRead(t *testing.T) {
 		conn := say(t, server, "")
 		senders.Go(func() {
 			for range mostSent / len(pipeline) {
-				_ = conn.SetWriteDeadline(time.Now().Add(drip)) // on a slow machine, the client only gives up sooner
+				// On a slow machine, the client only gives up sooner.
+				_ = conn.SetWriteDeadline(time.Now().Add(drip))
 				if _, err := io.WriteString(conn, pipeline); err != nil {
 					return
 				}

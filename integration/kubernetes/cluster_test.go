@@ -21,7 +21,7 @@ import (
 
 // The addresses exist only in the test's network namespaces, which have no route to the outside.
 const (
-	control  = "10.200.0.1" // of the bridge: the control plane, DNS, S3 and the clients
+	control  = "10.200.0.1" // bridge address for the control plane, DNS, S3 and the clients
 	services = "10.202.0.0/24"
 	s3Key    = "not-a-secret"
 
@@ -32,18 +32,19 @@ const (
 // cluster is a Kubernetes cluster with an S3 server.
 type cluster struct {
 	dir     string
-	buckets string // has a directory for each bucket
+	buckets string // directory with a subdirectory for each bucket
 }
 
 // startCluster returns when all hosts are ready. dir has the archives of the images.
 func startCluster(t *testing.T, dir string) *cluster {
 	c := &cluster{dir: dir, buckets: t.TempDir()}
 	c.useTools(t)
+	// Without the route, connections fail before kube-proxy's rules translate them.
 	shell(t, dir, fmt.Sprintf(`ip link set lo up
 ip link add switch address 02:00:00:00:00:01 type bridge
 ip address add %s/24 dev switch
 ip link set switch up
-ip route add %s dev switch`, control, services)) // without a route, connections fail before kube-proxy's rules translate them
+ip route add %s dev switch`, control, services))
 	c.startControlPlane(t)
 	harness.Daemon(t, listening("7070"), s3server.Program(t), "--port", control+":7070", "--access", s3Key, "--secret", s3Key,
 		"--keep-alive", "--quiet", "posix", c.buckets)
@@ -184,7 +185,8 @@ func tryShell(ctx context.Context, dir, script string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*harness.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", script)
-	cmd.Dir, cmd.WaitDelay = dir, time.Second // after a timeout, a command may still have the output open
+	// After a timeout, a command may still have the output open.
+	cmd.Dir, cmd.WaitDelay = dir, time.Second
 	cmd.Env = append(cmd.Environ(), "KUBECONFIG="+filepath.Join(dir, "kubeconfig"))
 	output, err := cmd.CombinedOutput()
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 
 	pauseImage = "registry.example.com/pause:1"
 	lastImage  = "registry.example.com/ursula:last"
-	newImage   = "registry.example.com/ursula:VERSION" // as in the manual
+	newImage   = "registry.example.com/ursula:VERSION" // the name used in the manual
 )
 
 func machine(t *testing.T) string { return harness.Path(t, "integration", "kubernetes", "machine.sh") }
@@ -57,7 +57,8 @@ func isolate(t *testing.T) {
 	}
 	cmd.Env = append(os.Environ(), dirVar+"="+dir, "TMPDIR="+dir, "URSULA_TEST_S3_SERVER="+s3)
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // an interrupt must not reach the clean-up
+	// An interrupt must not reach the clean-up.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if _, err := cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +81,8 @@ func requireNoTrace(t *testing.T, name string) {
 	if mounts, err := os.ReadFile("/proc/self/mountinfo"); err != nil || bytes.Contains(mounts, []byte(name)) {
 		t.Errorf("a mount is left: %v\n%s", err, mounts)
 	}
-	_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, _ fs.DirEntry, _ error) error { // other cgroups come and go
+	// Ignore errors: other cgroups come and go.
+	_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, _ fs.DirEntry, _ error) error {
 		if filepath.Base(path) == name {
 			t.Errorf("the cgroup %s is left", path)
 		}

@@ -30,7 +30,8 @@ func TestOnKubelets(t *testing.T) {
 	}
 	c := startCluster(t, dir)
 	t.Run("install", func(t *testing.T) { c.install(t, thisRelease).verify() })
-	t.Run("eviction", func(t *testing.T) { evict(c.install(t, thisRelease)) }) // it cordons a host, so it runs alone
+	// This test cordons a host, so it runs alone.
+	t.Run("eviction", func(t *testing.T) { evict(c.install(t, thisRelease)) })
 	for _, scenario := range []struct {
 		name  string
 		first version
@@ -59,7 +60,8 @@ func upgrade(r *release) {
 
 func evict(r *release) {
 	host := r.shell("kubectl get pod ursula-1 --output jsonpath={.spec.nodeName}")
-	r.t.Cleanup(func() { _, _ = tryShell(context.Background(), r.dir, "kubectl uncordon "+host) }) // after a failure
+	// Uncordon the host even after a failure.
+	r.t.Cleanup(func() { _, _ = tryShell(context.Background(), r.dir, "kubectl uncordon "+host) })
 	r.shell("kubectl drain --delete-emptydir-data " + host)
 	r.load.awaitProgress()
 	r.requireRefusal(`echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "ursula-0"}}' |

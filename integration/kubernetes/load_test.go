@@ -23,7 +23,7 @@ type load struct {
 	t       *testing.T
 	token   string
 	session *clients.Session
-	running sync.RWMutex // each append holds it for reading
+	running sync.RWMutex // read-locked during each append
 	acked   [writers]atomic.Int64
 }
 

@@ -26,7 +26,7 @@ var (
 type release struct {
 	t         *testing.T
 	namespace string
-	dir       string // in which commands run
+	dir       string // working directory of commands
 	load      *load
 }
 

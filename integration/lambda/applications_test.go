@@ -43,7 +43,8 @@ func appliesBucketSettings(t *testing.T, program string, s3 *s3server.Server) {
 		history = append(history, row(n))
 	}
 	write("PUT", rows, "["+strings.Join(history, ",")+"]", asJSON...)
-	for _, name := range []string{log, doc, rows} { // only a node knows the tail and the snapshot of an open stream
+	// Only a node knows the tail and the snapshot of an open stream.
+	for _, name := range []string{log, doc, rows} {
 		write("POST", name, "", "Stream-Closed", "true")
 	}
 

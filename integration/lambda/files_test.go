@@ -13,7 +13,7 @@ import (
 type published struct {
 	t        *testing.T
 	dir      string
-	settings []string // of a function that uses them, NAME=value
+	settings []string // settings of a function that uses the files, as NAME=value
 }
 
 // publish copies the files that flags name into the bucket of a store.

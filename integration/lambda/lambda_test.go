@@ -69,8 +69,9 @@ func TestLambda(t *testing.T) {
 			position string
 			most     int
 		}{
-			{"-1", 4},                // the function knows nothing
-			{"0000000050000000_", 2}, // it knows the stream, and needs the block table of another object
+			{"-1", 4}, // the function knows nothing
+			// The function knows the stream, and needs the block table of another object.
+			{"0000000050000000_", 2},
 			{"0000000049500000_", 1}, // it knows the object, too
 		} {
 			offset := read.position + incarnation

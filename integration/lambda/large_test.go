@@ -84,7 +84,8 @@ func redirectsLargeMessages(t *testing.T, program string, s3 *s3server.Server, k
 
 func prints(t *testing.T, want, program string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // a blocked worker retries for ever
+	// A blocked worker retries for ever.
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "PYTHONPATH="+harness.Path(t, "integration/client/python_modules")), t.Output()

@@ -32,7 +32,7 @@ type Runtime struct {
 	ready   sync.Once
 	events  chan *invocation
 	served  http.ServeMux
-	present atomic.Pointer[invocation] // that the function works on
+	present atomic.Pointer[invocation] // invocation in progress
 	count   atomic.Int64
 }
 

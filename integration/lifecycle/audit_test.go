@@ -31,7 +31,8 @@ func writeAudited(t *testing.T, client *wire.Client) []*audited {
 		return reply.Next()
 	}
 	inJSON := wire.Type("application/json")
-	deleted := `"` + strings.Repeat("d", 61) + `"` // a whole block of SHA-256 with its line feed, so the trim does not restart the digest
+	// With its line feed, this is a whole SHA-256 block, so the trim does not restart the digest.
+	deleted := `"` + strings.Repeat("d", 61) + `"`
 	all := []*audited{{name: "plain"}, {name: "fork"}, {name: "cut", json: true, kept: deleted + "\n"}, {name: "/audits/one", json: true}}
 	plain, fork, cut, bucketed := all[0], all[1], all[2], all[3]
 

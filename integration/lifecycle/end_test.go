@@ -21,7 +21,8 @@ func TestTheAdminPortIsTheLastToGo(t *testing.T) {
 	harness.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	server := harness.Start(t, harness.Config{OwnListeners: true}) // an inherited port stays open until the exit
+	// An inherited port stays open until the exit.
+	server := harness.Start(t, harness.Config{OwnListeners: true})
 	reply, err := wire.New(server.URL()).Create(ctx, "left", bytes.Repeat([]byte("text\n"), 1<<20/5))
 	want(t, reply, err, 201)
 	server.Terminate()

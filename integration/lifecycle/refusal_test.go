@@ -18,7 +18,7 @@ const segmentMagic = "URSULAJ\n"
 
 const (
 	damageAt  = 20_000 // bytes into a segment, before its last record
-	keptBytes = 1_000  // of each append
+	keptBytes = 1_000  // size of each append
 	keptCount = 100
 )
 

@@ -35,7 +35,8 @@ func TestAStartWithoutItsStore(t *testing.T) {
 	if reply, err := client.ReadAll(t.Context(), "new"); err != nil || len(reply.Body) != keptBytes*keptCount {
 		t.Errorf("%d new bytes, %v", len(reply.Body), err)
 	}
-	harness.Until(t, "the bytes are evicted again", func() bool { // a start reads them from the journal, and then they leave memory again
+	// A start reads the bytes from the journal, and then they leave memory again.
+	harness.Until(t, "the bytes are evicted again", func() bool {
 		reply, err := client.Read(t.Context(), "old", "-1")
 		return err == nil && reply.Status == http.StatusServiceUnavailable && reply.Header.Get("Retry-After") != ""
 	})

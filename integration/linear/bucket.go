@@ -20,7 +20,7 @@ type bucketState struct {
 // change is an operation as the search of a bucket sees it.
 type change struct {
 	*Op
-	stream uint64 // its bit; 0 for the bucket
+	stream uint64 // the stream's bit; 0 for the bucket
 }
 
 // bucketModel returns the sequential model of a bucket. As with streams, an operation of unknown outcome that
@@ -28,7 +28,7 @@ type change struct {
 func bucketModel(operations []porcupine.Operation) porcupine.Model {
 	type searched struct {
 		bucketState
-		answers int // not linearized yet
+		answers int // answered operations not linearized yet
 	}
 	var first searched
 	for _, o := range operations {

@@ -10,7 +10,7 @@ import (
 // budget is the CPU time of one search. Porcupine's own limit is real time, with which the verdict would depend on how
 // busy the machine is.
 type budget struct {
-	until time.Duration // of cpuTime
+	until time.Duration // deadline, as a value of cpuTime
 	steps int
 	spent bool
 }

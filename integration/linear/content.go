@@ -8,9 +8,9 @@ import (
 // attempts summarizes all attempts of one append.
 type attempts struct {
 	sent      time.Duration // when the first attempt was sent
-	confirmed time.Duration // when it was first acknowledged, or never
-	tail      int64         // its end position, according to the attempt that stored it
-	producer  bool          // it has producer headers, so it may reach several incarnations
+	confirmed time.Duration // when the append was first acknowledged, or never
+	tail      int64         // end position, according to the attempt that stored the append
+	producer  bool          // sent with producer headers, so it may reach several incarnations
 	possible  bool          // some attempt may have taken effect
 }
 

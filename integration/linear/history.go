@@ -128,17 +128,20 @@ type Outcome string
 
 // The outcomes. All but Unknown are definite; those after Repeated had no effect.
 const (
-	OK       Outcome = "ok"
-	Repeated Outcome = "repeated" // it took effect, possibly earlier: a producer's duplicate, a stream that exists
-	Absent   Outcome = "absent"   // there is no such stream
-	Closed   Outcome = "closed"   // the stream is closed
-	Gap      Outcome = "gap"      // the producer's number is too high for this stream
-	Unmet    Outcome = "unmet"    // the stream does not end where a conditional append expects
-	Exists   Outcome = "exists"   // the name is taken by a stream of another configuration, or by a bucket
-	NotEmpty Outcome = "filled"   // the bucket has streams
-	Part     Outcome = "part"     // a read of less than the stream: it proves that the stream was there, and has an Excerpt
-	Refused  Outcome = "refused"  // for a reason unrelated to the stream's state
-	Unknown  Outcome = "unknown"  // it may have taken effect, or may still do so
+	OK Outcome = "ok"
+	// Repeated means that the request took effect, possibly earlier: a producer's duplicate, a stream that exists.
+	Repeated Outcome = "repeated"
+	Absent   Outcome = "absent" // there is no such stream
+	Closed   Outcome = "closed" // the stream is closed
+	Gap      Outcome = "gap"    // the producer's number is too high for this stream
+	Unmet    Outcome = "unmet"  // the stream does not end where a conditional append expects
+	// Exists means that the name is taken by a stream of another configuration, or by a bucket.
+	Exists   Outcome = "exists"
+	NotEmpty Outcome = "filled" // the bucket has streams
+	// Part is a read of less than the stream: it proves that the stream was there, and has an Excerpt.
+	Part    Outcome = "part"
+	Refused Outcome = "refused" // refused for a reason unrelated to the stream's state
+	Unknown Outcome = "unknown" // the request may have taken effect, or may still do so
 )
 
 // MaxProducers bounds the producers of a history; they are numbered from 1.
@@ -147,11 +150,11 @@ const MaxProducers = 16
 // Op is one request on a stream or bucket, with its result. Times are relative to the start of the history, on one monotonic clock.
 type Op struct {
 	Client   int
-	Node     int    // which node was asked, for human readers only
-	Stream   string // or bucket, see OnBucket
+	Node     int    // the node that was asked, for human readers only
+	Stream   string // stream or bucket name; see OnBucket
 	Kind     Kind
 	Invoked  time.Duration
-	Returned time.Duration // for Unknown the moment at which the client gave up
+	Returned time.Duration // when the response arrived or, for Unknown, the client gave up
 	Outcome  Outcome
 
 	Token    Token   `json:",omitzero"` // Append
@@ -161,7 +164,8 @@ type Op struct {
 	Closes   bool    `json:",omitzero"` // Append: it also closes the stream
 	Source   string  `json:",omitzero"` // Create: the source of a fork
 	Inherits []Token `json:",omitempty"`
-	Base     int64   `json:",omitzero"` // Create: bytes that a fork inherits, or that the request's body has
+	// Base is, for Create, the number of bytes that a fork inherits, or that the request's body has.
+	Base int64 `json:",omitzero"`
 
 	// Deadline, if set, is the last moment at which an operation of Unknown outcome can take effect, because
 	// all servers have crashed by then.
@@ -176,12 +180,13 @@ type Op struct {
 	// Unrenewed says that a Read may not have renewed the TTL: a disk was full.
 	Unrenewed bool `json:",omitzero"`
 
-	Tail    int64      `json:",omitzero"` // bytes in the stream, if the answer said so
-	Closed  bool       `json:",omitzero"`
-	Content []Token    `json:",omitempty"` // Read
-	Excerpt []Location `json:",omitempty"` // Read: in place of Content, if the answer was not the whole, present stream
-	Torn    string     `json:",omitzero"`  // Read: why the body could not be parsed completely
-	Note    string     `json:",omitzero"`  // the response or error, for human readers
+	Tail    int64   `json:",omitzero"` // bytes in the stream, if the answer said so
+	Closed  bool    `json:",omitzero"`
+	Content []Token `json:",omitempty"` // Read
+	// Excerpt replaces Content in a Read whose response was not the whole, current stream.
+	Excerpt []Location `json:",omitempty"`
+	Torn    string     `json:",omitzero"` // Read: why the body could not be parsed completely
+	Note    string     `json:",omitzero"` // the response or error, for human readers
 }
 
 // writes reports whether the operation may change the stream.

@@ -11,7 +11,7 @@ import (
 // state is the model of one stream. It is compared with ==, so it holds a digest instead of the content.
 type state struct {
 	present bool
-	expires bool // it has a TTL
+	expires bool // the stream has a TTL
 	closed  bool
 	tail    int64
 	digest  uint64
@@ -22,10 +22,10 @@ type state struct {
 type move struct {
 	*Op
 	content uint64 // digest of Content, or of what a creation inherits
-	end     int64  // of an append without an answer: where it ends, if it is known to be there
+	end     int64  // end position of an unanswered append, if it is known to be stored
 	crash   bool   // a marker for the time Op.Deadline
 	last    bool   // a marker after all responses
-	open    bool   // it has no answer, and may take effect at any later time
+	open    bool   // the operation is unanswered, and may take effect at any later time
 }
 
 func newMove(o *Op) *move {

@@ -14,7 +14,7 @@ type command struct {
 	page    string // empty for a scenario's own commands
 	host    string
 	script  string
-	output  string // as the page shows it
+	output  string // output as the page shows it
 	checked bool   // the page shows the output; "sh" blocks and scenario steps do not
 }
 
@@ -121,8 +121,10 @@ func statuses(pattern, text string) (list []string) {
 func normalize(text string) string {
 	for _, varying := range [][2]string{
 		{`(\d{16})_\d{16}`, "${1}_INCARNATION"},
-		{"not healthy", "UNHEALTHY"},                            // so that "... healthy" does not match it
-		{`(?m)^.*: line \d+: +\d+ (Killed|Terminated) .*$`, ""}, // the shell reports a background job
+		// Replace this phrase, so that "... healthy" does not match it.
+		{"not healthy", "UNHEALTHY"},
+		// The shell reports a background job.
+		{`(?m)^.*: line \d+: +\d+ (Killed|Terminated) .*$`, ""},
 		{`"streamCursor":"\d+"`, "CURSOR"},
 		{`\d{4}-?\d\d-?\d\d[ T]\d\d:?\d\d:?\d\dZ?`, "TIME"},
 		{`\b([0-9a-f]{16}|[0-9a-f]{32})\b`, "HASH"},

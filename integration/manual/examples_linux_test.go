@@ -21,7 +21,8 @@ import (
 
 // executed reports whether every example of a page must be run or marked as not run.
 func executed(page string) bool {
-	if path.Dir(page) == "docs/operate" { // but for the pages whose examples need AWS or other services, or have tests of their own
+	if path.Dir(page) == "docs/operate" {
+		// Exclude the pages whose examples need AWS or other services, or have tests of their own.
 		return !slices.Contains([]string{"access.md", "aws.md", "aws-runbooks.md", "cdn.md", "costs.md", "deletion.md", "lambda.md"}, path.Base(page))
 	}
 	return slices.Contains([]string{"docs/use", "docs/examples"}, path.Dir(page)) ||
@@ -160,7 +161,8 @@ func TestExamples(t *testing.T) {
 			harness.Parallel(t)
 			play(t, file, "versitygw", gateway)
 		})
-		if harness.Long() && slices.Contains([]string{"lost", "store", "versions"}, name) { // the runbooks of the object store
+		if harness.Long() && slices.Contains([]string{"lost", "store", "versions"}, name) {
+			// These are the runbooks of the object store.
 			t.Run(name+"-on-minio", func(t *testing.T) {
 				harness.Parallel(t)
 				play(t, file, "minio", s3server.MinIO(t))

@@ -37,13 +37,13 @@ import (
 type Page struct {
 	Path    string   // relative to the repository root
 	Prose   string   // the text outside code blocks
-	Anchors []string // of headings, as GitHub derives them, and of <a id> elements
+	Anchors []string // anchors of headings, as GitHub derives them, and of <a id> elements
 	Blocks  []Block
 }
 
 // Block is a fenced code block.
 type Block struct {
-	Line     int    // of the opening fence
+	Line     int    // line number of the opening fence
 	Section  string // anchor of the heading above it
 	Language string
 	Text     string

@@ -96,7 +96,8 @@ func (r *response) link() string {
 
 // decode returns the messages of a successful response, whatever its encoding.
 func decode(r *http.Response) ([]string, error) {
-	kind, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type")) // some responses have no body
+	// Some responses have no body.
+	kind, parameters, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch kind {
 	case "text/event-stream":
 		return decodeEvents(r.Body)

@@ -65,7 +65,7 @@ streams = ["**"]
 // credential is one kind of client.
 type credential struct {
 	name   string
-	tenant string // whose streams it asks for
+	tenant string // tenant whose streams the client requests
 	rights rights
 	pass   func(place) pass
 }
@@ -78,7 +78,7 @@ type keys struct {
 	operator, backend string // tokens of the file
 	issuer            string // URL
 	issuerKey         ed25519.PrivateKey
-	flags             []string // of servers that accept them
+	flags             []string // flags that make a server accept the keys
 }
 
 func newKeys(t *testing.T) *keys {

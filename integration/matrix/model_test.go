@@ -8,8 +8,8 @@ import (
 // stream is the model of a JSON stream: everything that clients can observe.
 type stream struct {
 	exists   bool
-	pinned   bool     // it was deleted, and a fork in its bucket still holds its name
-	messages []string // from record 0 on, including those that were trimmed
+	pinned   bool     // the stream was deleted, and a fork in its bucket still holds its name
+	messages []string // messages from record 0 on, including those that were trimmed
 	first    int      // the first retained record
 	snapshot int      // the record at which the snapshot was taken; 0: there is none
 	closed   bool
@@ -30,7 +30,7 @@ func (s *stream) retained() []string { return s.messages[s.first:] }
 // outcome is what a client sees of a request.
 type outcome struct {
 	Status   int
-	Messages []string // of a successful read, or the body of another resource
+	Messages []string // messages of a successful read, or the body of another resource
 	Retained bool     // the response must say where the retained messages begin
 	Linked   *outcome // what following Link or Location gives
 }
@@ -111,8 +111,8 @@ type need struct {
 // rights are what a credential permits.
 type rights struct {
 	anonymous bool
-	tenant    bool    // everything with all streams of the tenant
-	stream    []right // with the stream of the case only
+	tenant    bool    // all rights on all streams of the tenant
+	stream    []right // rights on the test case's stream only
 }
 
 // refusal returns the status for the first need that is not met, or 0.

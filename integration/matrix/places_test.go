@@ -12,8 +12,8 @@ const (
 
 // Streams that exist beside those of the cases, in each form.
 const (
-	template = "template" // has one message, and is only forked
-	journal  = "journal"  // is only appended to
+	template = "template" // a stream that has one message, and is only forked
+	journal  = "journal"  // a stream that is only appended to
 )
 
 // form is a way to name a stream in a URL.

@@ -101,7 +101,8 @@ func (s *site) evict(t *testing.T) {
 	check(t, await(t.Context(), "flush", func() (bool, error) { return node.Metric("ursula_unflushed_bytes") == 0, nil }))
 	node.Terminate()
 	node.Wait(t.Context())
-	s.cluster.Configure(1, []int{1}) // a cluster of one begins as a standalone node, which serves no edges
+	// A cluster of one begins as a standalone node, which serves no edges.
+	s.cluster.Configure(1, []int{1})
 	node.Restart()
 	s.transport.CloseIdleConnections()
 	if hot := node.Metric("ursula_hot_bytes"); hot != 0 {

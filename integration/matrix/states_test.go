@@ -18,7 +18,7 @@ const keepBytes = 1000
 type state struct {
 	name   string
 	stream stream
-	source func(*fixture) place // of a fork, which inherits the first message
+	source func(*fixture) place // source of a fork, which inherits the first message
 	cold   bool
 }
 
@@ -48,7 +48,7 @@ type fixture struct {
 	place
 	site    *site
 	state   *state
-	offsets [4]string // before each record, and at the tail
+	offsets [4]string // offsets before each record, and at the tail
 	etag    string
 }
 

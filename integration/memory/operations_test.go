@@ -80,7 +80,7 @@ type site struct {
 	*load
 	method, template string
 	bucket           string // "" for the built-in one
-	nameBytes        int    // of the longest path in the template
+	nameBytes        int    // length of the longest path in the template
 	clients          int
 	idle             []float64 // the uncounted heap of each server at its start
 	client           wire.Patient

@@ -29,7 +29,8 @@ func TestGOMEMLIMITHoldsWithTheLongestBodies(t *testing.T) {
 			stop()
 			l.logPeaks("with large bodies")
 			for _, s := range l.servers {
-				if most := statusBytes(s, "VmHWM") - statusBytes(s, "RssFile"); most > 256*mib { // the kernel can evict code
+				// The kernel can evict code.
+				if most := statusBytes(s, "VmHWM") - statusBytes(s, "RssFile"); most > 256*mib {
 					t.Errorf("%v has had %d MiB", s, most/mib)
 				}
 			}

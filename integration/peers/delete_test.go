@@ -17,7 +17,7 @@ import (
 
 const (
 	deletions    = 100
-	readersEach  = 2 // of each kind
+	readersEach  = 2 // readers of each kind
 	deletedBytes = 64 << 10
 )
 

@@ -20,7 +20,7 @@ import (
 
 const (
 	crowd        = 500 // streams created and written at once
-	earlyWriters = 3   // of each of them
+	earlyWriters = 3   // writers per stream
 )
 
 func TestMain(m *testing.M) { harness.Main(m) }

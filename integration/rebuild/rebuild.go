@@ -68,7 +68,8 @@ func applied(store s3server.Store) map[string]uint64 {
 		var document struct {
 			Content struct {
 				Applied uint64
-				Share   *struct{ Parts int } // nil until the group splits; without parts it has no slots
+				// Share is nil until the group splits. Without parts, the group has no slots.
+				Share *struct{ Parts int }
 			}
 		}
 		content, err := os.ReadFile(root)

@@ -300,7 +300,8 @@ func (h *history) restoreLiveStore() {
 	w.begin(5)
 	_, _, err := h.cluster.Restore(h.first, h.store)
 	h.refused("a running cluster uses the store", err)
-	_, err = live.Create("/data/LOCK") // a simulated lock has no file, and the command looks for that first
+	// A simulated lock has no file, and the command looks for that first.
+	_, err = live.Create("/data/LOCK")
 	h.must(err)
 	_, err = h.cluster.Ctl(live, "recover", "--data", "/data", "--into", "/new")
 	h.refused("stop its node first", err)

@@ -54,12 +54,12 @@ type history struct {
 	shape
 	ledger
 	cluster *sim.Cluster
-	first   *sim.Server // on which recovered clusters begin
+	first   *sim.Server // server on which recovered clusters begin
 
 	store   string   // URL of the current store
 	stores  int      // used so far
-	backups []backup // in the current store, oldest first
-	faults  []func() // each ends a fault of the network or the store
+	backups []backup // backups in the current store, oldest first
+	faults  []func() // functions that each end a fault of the network or the store
 }
 
 // backup is a named backup, and what it has.

@@ -61,8 +61,8 @@ func source(s *state) *state {
 // stream is a stream of the workload, with the tokens that servers have issued for it.
 type stream struct {
 	*clients.Owned
-	offsets map[string]*state // each names the end of a state
-	etags   map[string]*state // each is of the page that has only that append
+	offsets map[string]*state // states by their end offset
+	etags   map[string]*state // states by the ETag of the page that has only their append
 }
 
 func newStream(name string) *stream {
@@ -90,7 +90,7 @@ func (s *stream) noteETag(etag string, of *state) error {
 // facts is what decides whether a recovery may lose a write, or change its offset.
 type facts struct {
 	safe       bool // the state is known to be in what the next recovery starts from
-	deleted    bool // of a creation: a deletion was sent
+	deleted    bool // a deletion was sent; applies only to a creation
 	generation int  // number of recoveries before the write
 	// renewable is set if the record was a stream's last one at a recovery from directories, which
 	// may give it a new offset.

@@ -44,7 +44,7 @@ func (browser) RoundTrip(r *http.Request) (*http.Response, error) {
 type relay struct {
 	url  string
 	user *wire.Client
-	open atomic.Int32 // its requests to the server
+	open atomic.Int32 // the relay's open requests to the server
 }
 
 func TestRelays(t *testing.T) {

@@ -53,7 +53,8 @@ func writeChats(r *rig, w *writer) []reopening {
 		r.flush()
 	}
 	short := w.messages["2-short"]
-	const limit = "?offset=-1&max_bytes=700000" // what the function may answer through a load balancer
+	// This is as much as the function may return through a load balancer.
+	const limit = "?offset=-1&max_bytes=700000"
 	node, edge, function := []string{"node"}, []string{"node", "edge"}, []string{"node", "edge", "function"}
 	return []reopening{
 		{"page", function, turns, page("3-chat"+limit, w.messages["3-chat"])},

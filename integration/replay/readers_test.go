@@ -20,7 +20,7 @@ type reader func(ctx context.Context, url string) error
 // expected is the messages that have yet to arrive. It compares without copying, since the client
 // shares the machine with the servers.
 type expected struct {
-	rest     []byte // of the message that has begun
+	rest     []byte // remainder of the current message
 	messages [][]byte
 }
 

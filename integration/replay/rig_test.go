@@ -25,7 +25,7 @@ type rig struct {
 	distance distance
 	node     *harness.Server
 	peer     string         // the node's address for edges
-	store    s3server.Store // as the node reaches it
+	store    s3server.Store // the object store as the node reaches it
 	front    string         // the endpoint of the store for edges and functions
 	evicted  atomic.Bool
 	backups  int
@@ -59,7 +59,8 @@ func (r *rig) serveNode(w http.ResponseWriter, request *http.Request, store http
 	case r.evicted.Load() && request.ContentLength > 1<<20:
 		_, _ = io.Copy(io.Discard, request.Body)
 		for harness.Sleep(request.Context(), 5*time.Second) {
-			w.WriteHeader(http.StatusProcessing) // after a timeout, the node would read the objects again
+			// After a timeout, the node would read the objects again.
+			w.WriteHeader(http.StatusProcessing)
 		}
 	default:
 		store.ServeHTTP(w, request)

@@ -17,7 +17,7 @@ type writer struct {
 	source   *rand.ChaCha8
 	random   *rand.Rand
 	words    []string
-	messages map[string][][]byte // of each stream; after a snapshot, the parts of its bootstrap
+	messages map[string][][]byte // by stream; after a snapshot, the parts of its bootstrap
 }
 
 func newWriter(b *testing.B, url string) *writer {

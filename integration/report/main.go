@@ -38,11 +38,12 @@ func main() {
 // expected reports whether tests skip with this message on a machine that can run everything.
 func expected(message string) bool {
 	return slices.ContainsFunc([]string{
-		"large and sequential",      // scenario.Large: they run in the build without -race
-		"needs -make",               // not checks: they write the archives of earlier releases
-		"no -history=FILE",          // not a check: it checks a history that a person names
-		"`make sim-replay` runs",    // it needs the overlay
-		"`make sim-mutants` runs",   // it takes most of an hour, and measures the simulation, not the product
+		"large and sequential",   // scenario.Large: they run in the build without -race
+		"needs -make",            // not checks: they write the archives of earlier releases
+		"no -history=FILE",       // not a check: it checks a history that a person names
+		"`make sim-replay` runs", // it needs the overlay
+		// This target takes most of an hour, and measures the simulation, not the product.
+		"`make sim-mutants` runs",
 		"runs in `make test-long`",  // too slow for the hour of .ci/run
 		"needs a server newer than", // the SDK against release 0.3: they run against this build
 	}, func(start string) bool { return strings.HasPrefix(message, start) })
@@ -63,7 +64,7 @@ type options struct {
 type report struct {
 	options
 	out     io.Writer
-	output  map[string]map[string][]string // by package and test, until that ends
+	output  map[string]map[string][]string // by package and test, until the test ends
 	passed  []event
 	results int // packages that have ended
 	failed  bool

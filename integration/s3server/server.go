@@ -73,11 +73,13 @@ var build = sync.OnceValues(func() (string, error) {
 
 // Server is a running S3 server. Its methods may be called concurrently.
 type Server struct {
-	URL         string       // https://127.0.0.1:PORT
-	Certificate string       // a PEM file with the key and the self-signed certificate, which proxies use, too
+	URL string // https://127.0.0.1:PORT
+	// Certificate is a PEM file with the key and the self-signed certificate, which proxies use, too.
+	Certificate string
 	Client      *http.Client // trusts only that certificate
-	Buckets     string       // the root directory: buckets are subdirectories, and objects are files
-	made        atomic.Int64
+	// Buckets is the root directory: buckets are subdirectories, and objects are files.
+	Buckets string
+	made    atomic.Int64
 }
 
 // Start starts a server and waits until it is ready. It stops when the test ends. The flags are for versitygw's posix backend.
@@ -129,10 +131,10 @@ func (s *Server) NewBucket(t testing.TB) string {
 
 // Store is a prefix in a new bucket for the cold objects of ursula processes.
 type Store struct {
-	URL   string   // for --cold
-	Flags []string // for commands that use the store
-	Env   []string // for their processes, as NAME=value
-	Dir   string   // has the objects as files, once there are some
+	URL   string   // value for --cold
+	Flags []string // flags for commands that use the store
+	Env   []string // environment for commands that use the store, as NAME=value
+	Dir   string   // directory with the objects as files, once there are some
 }
 
 // NewStore creates an empty store. Processes find it at endpoint: URL, or a proxy in front of it.

@@ -29,10 +29,10 @@ const copiesURL = "s3://simulation/copies"
 // backup is a named backup, or a copy of the data directories.
 type backup struct {
 	name   string
-	holder *Server // whose directory has it; nil if it is in S3
+	holder *Server // server whose directory has the backup; nil if it is in S3
 	disks  []*Disk
 
-	streams map[string][]byte // what some streams had when it was requested. They only grow
+	streams map[string][]byte // content of some streams at the backup request; they only grow
 }
 
 // sample reads the streams that a backup is checked by.

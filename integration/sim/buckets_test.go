@@ -74,7 +74,8 @@ func TestSplitGroupsAreAskedConcurrently(t *testing.T) {
 		s.expect(node, http.MethodPut, "/bucket", http.StatusCreated)
 		began := time.Now()
 		s.expect(node, http.MethodDelete, "/bucket", http.StatusNoContent)
-		const passes = 4 // over all groups: two that close the creation fences, one for leftovers, and one that removes the fences
+		// There are four passes over all groups: two that close the creation fences, one for leftovers, and one that removes the fences.
+		const passes = 4
 		if took := time.Since(began); took > passes*100*p.NetworkLatency {
 			s.must(fmt.Errorf("the deletion takes %v", took))
 		}

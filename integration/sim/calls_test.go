@@ -44,7 +44,7 @@ type striker struct {
 	pace
 	cluster *Cluster
 	name    string
-	spared  int           // of 4 kinds, in this incident
+	spared  int           // how many in 4 kinds of call this incident spares
 	gap     time.Duration // the mean time between two strikes of a kind
 	longest time.Duration // delay
 

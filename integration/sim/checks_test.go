@@ -19,8 +19,9 @@ import (
 
 // lie changes the answers to some requests, and names the violation that the clients must report.
 type lie struct {
-	request   string // matches the method and the URL
-	from, to  string // a pattern in the status and the body, which are joined by a space, or "Header: text"; and its replacement
+	request string // matches the method and the URL
+	// from is a pattern in the status and the body, which are joined by a space, or "Header: text"; to is its replacement.
+	from, to  string
 	violation string
 }
 

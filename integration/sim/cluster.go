@@ -30,30 +30,32 @@ import (
 // Cluster is a set of servers and their simulated environment. Run creates it. It is safe for concurrent use.
 type Cluster struct {
 	Plan Plan
-	Dir  string // for files that explain a failure; removed after a success
+	Dir  string // directory for files that explain a failure; removed after a success
 
 	// program is what the machines run. A test may replace it before it starts any.
 	program func(context.Context, server.Environment, config.Config, *slog.Logger, io.Writer) error
 
-	order     *exact.Schedule
-	points    points
-	seams     seams
-	watch     *watch
-	network   *network
-	clients   *host
-	stores    stores
-	log       io.Writer                         // of all servers
-	schedule  io.Writer                         // of Logf
-	episode   chan struct{}                     // has an element during an episode of faults, and while Quiet holds
-	injecting atomic.Bool                       // fault injection is active
-	splitting atomic.Bool                       // see Split
-	running   sync.WaitGroup                    // the processes
-	logged    atomic.Pointer[func(line []byte)] // is called for each line that a server logs; may be nil
+	order    *exact.Schedule
+	points   points
+	seams    seams
+	watch    *watch
+	network  *network
+	clients  *host
+	stores   stores
+	log      io.Writer // log of all servers
+	schedule io.Writer // output of Logf
+	// episode has an element during an episode of faults, and while Quiet holds.
+	episode   chan struct{}
+	injecting atomic.Bool    // fault injection is active
+	splitting atomic.Bool    // see Split
+	running   sync.WaitGroup // the processes
+	// logged is called for each line that a server logs; may be nil.
+	logged atomic.Pointer[func(line []byte)]
 
 	disturbsCommands atomic.Bool // see runCommand
 
 	mu        sync.Mutex
-	random    *rand.Rand // for latencies
+	random    *rand.Rand // source of latencies
 	servers   []*Server
 	added     int
 	counts    map[string]int

@@ -42,7 +42,8 @@ func (c *Cluster) runCommand(on *Disk, run command) (*Disk, error) {
 	r := c.Plan.Rand(fmt.Sprint("command at ", time.Now()))
 	stride, spared := pick(r, 10, 40, 40, 120), 0
 	var settled time.Time // when the last late request arrives
-	unsure := false       // an attempt crashed or had an I/O error, and may have completed its directory
+	// unsure is set if an attempt crashed or had an I/O error, and may have completed its directory.
+	unsure := false
 	// A directory that a retry refuses is complete. A node that starts on it makes that durable.
 	outcome := func(err error) error {
 		if unsure && errors.Is(err, restore.ErrNotEmpty) {

@@ -72,7 +72,8 @@ func (l *load) checkConvergence() error {
 	writing, stop := context.WithTimeout(context.Background(), 10*time.Second)
 	defer stop()
 	for i := 0; i < 400 && writing.Err() == nil; i++ {
-		_, _ = client.Append(writing, "backlog", []byte("x")) // it fails if the node has led the group
+		// The append fails if the node has led the group.
+		_, _ = client.Append(writing, "backlog", []byte("x"))
 	}
 	heal()
 	return c.awaitConvergence(convergeWithin)
@@ -138,7 +139,8 @@ func TestAFollowerCatchesUpWithoutNewWrites(t *testing.T) {
 				backlogScene(t, backlog.segmentBytes, func(s *scene, leader *Server, followers []*Server) {
 					heal := begin(s.Cluster, followers[0])
 					if kind != "Compacted" { // there, Raft is to try snapshots instead
-						time.Sleep(7 * time.Second) // until Raft waits for an unreachable follower, with a request that lacks the backlog
+						// Sleep until Raft waits for an unreachable follower, with a request that lacks the backlog.
+						time.Sleep(7 * time.Second)
 					}
 					s.appendBacklog(leader, backlog.count, backlog.size)
 					time.Sleep(40 * time.Second)
@@ -186,7 +188,8 @@ func TestALostRequestIsResentWithoutANewEntry(t *testing.T) {
 		})
 		began := time.Now()
 		s.appendBacklog(leader, 1, 1)
-		if took := time.Since(began); took > 400*time.Millisecond { // the commit timeout is at least 600 ms
+		// The commit timeout is at least 600 ms.
+		if took := time.Since(began); took > 400*time.Millisecond {
 			s.must(fmt.Errorf("the append has taken %v", took))
 		}
 	})

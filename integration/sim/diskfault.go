@@ -11,10 +11,10 @@ import (
 type access uint8
 
 const (
-	syncs   access = 1 << iota // of files and directories
-	writes                     // of content, sizes and names
-	reads                      // of content, sizes and names; also opening a file
-	queries                    // of the free space and the size of the volume
+	syncs   access = 1 << iota // syncs of files and directories
+	writes                     // writes of content, sizes and names
+	reads                      // reads of content, sizes and names; also opening a file
+	queries                    // queries of the free space and the size of the volume
 
 	anyAccess = syncs | writes | reads | queries
 )
@@ -36,10 +36,10 @@ type diskFault struct {
 	files string // a part of their paths; "" for all
 
 	hang  bool          // the operations wait until the fault is removed
-	delay time.Duration // on top of the usual latency
-	err   error         // they fail, and change nothing; but see file.Sync
+	delay time.Duration // added to the usual latency
+	err   error         // fails the operations, which change nothing; but see file.Sync
 
-	first func() // is called when the first operation hits the fault; may be nil
+	first func() // called when the first operation hits the fault; may be nil
 }
 
 // activeDiskFault is a diskFault that a server has.

@@ -101,7 +101,8 @@ func TestARemovedNodeIsUnreadyAtOnce(t *testing.T) {
 				s.by(time.Now().Add(time.Second), func() error { return s.probe("/readyz", 503, "not ready: the other members refuse", removed) })
 				s.must(s.probe("/readyz", 200, "ready", s.others(removed)...))
 				stream := s.writers[0].stream
-				s.must(s.unavailableWithin(time.Second, removed, "POST", stream)) // it begins to wait before the node gives up
+				// The request begins to wait before the node gives up.
+				s.must(s.unavailableWithin(time.Second, removed, "POST", stream))
 				for _, r := range [][2]string{{"POST", stream}, {"GET", stream + "?offset=now"}, {"DELETE", stream}, {"PUT", "new"}, {"GET", "__ds/streams"}} {
 					s.must(s.unavailableWithin(200*time.Millisecond, removed, r[0], r[1]))
 				}

@@ -57,7 +57,8 @@ func faults() []fault {
 		{"partition", peers, onLinks(rule{hold: true}, (*incident).halves)},
 		{"broken links", peers, onLinks(rule{hold: true}, (*incident).someLinks)},
 		{cutOffFault, func(c *Cluster) bool { return c.Plan.Edges > 0 }, onLinks(rule{refuse: true}, (*incident).edgeLinks)},
-		{"short freezes", peers, (*incident).freezeAgainAndAgain}, // never permanent: the end of each probation costs an election
+		// This fault is never permanent: the end of each probation costs an election.
+		{"short freezes", peers, (*incident).freezeAgainAndAgain},
 		{"connection resets", nil, (*incident).resetConnections},
 	}...)
 }
@@ -343,7 +344,8 @@ func (in *incident) fillDisk(s *Server) bool {
 	d := s.last().disk
 	before := d.Faults()
 	lift := in.limitSpace(s, free, in.length)
-	in.waitLeading(func() { in.cluster.noteFullDisk(pollEvery) }) // a permanent fault outlasts in.length
+	// A permanent fault outlasts in.length.
+	in.waitLeading(func() { in.cluster.noteFullDisk(pollEvery) })
 	lift()
 	if mustRun && !s.Running() {
 		in.cluster.Fail(fmt.Errorf("%s exited on a full disk: %w", s, s.Err()))
@@ -414,7 +416,8 @@ func around(outbound, inbound bool) func(*incident) links {
 func (in *incident) oneLink() links {
 	s := in.anyServer()
 	peer := pick(in.random, in.cluster.others(s)...)
-	if in.patient != nil { // two sick nodes lose the same peer, so that each group has a voter which all can reach
+	if in.patient != nil {
+		// Two sick nodes lose the same peer, so that each group has a voter which all can reach.
 		peer = pick(in.cluster.Plan.Rand("broken link"), withoutSick(in.cluster.Nodes())...)
 	}
 	out, back := in.random.IntN(3) != 0, true
@@ -497,7 +500,8 @@ func onStore(f StoreFault) func(*incident) bool {
 			}
 			return StoreFault{Delay: delay, Refuse: f.Refuse, LoseResponse: f.LoseResponse}
 		})
-		in.waitLeading(func() { // its successor needs a round for the first flush, and may just have begun one
+		// The successor needs a round for the first flush, and may just have begun one.
+		in.waitLeading(func() {
 			in.Hindered(clients.LateFlushes, time.Now().Add(2*(roundTime+2*in.cluster.Plan.UploadTime)))
 		})
 		if in.patient == nil {

@@ -19,8 +19,8 @@ type ground struct {
 	name  string
 	pkg   string
 	args  []string
-	seeds uint64 // of a trial
-	share int    // of the time, relative to the other grounds
+	seeds uint64 // seeds per trial
+	share int    // share of the time, relative to the other grounds
 	// slow says that a trial takes too long to run it with each suspect, so the suspects are bisected.
 	slow bool
 	// racy says that a failure rarely survives a change of the schedule, so most trials have a single mutant.
@@ -59,7 +59,7 @@ type hunt struct {
 	began        time.Time
 	active       []string          // replaced, never modified
 	tried        int               // trials
-	caught       map[string]string // by what and when
+	caught       map[string]string // what caught each mutant, and when
 	broken       []trial           // fail without a mutant
 	unattributed int
 }
@@ -104,7 +104,8 @@ func (h *hunt) mutantsOf(t trial) []string {
 	const withAll = 11 // one trial in so many finds out which mutants a racy ground reaches
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if t.slow && len(h.active) > few { // a racy ground's mutants change every schedule, which defeats bisection
+	if t.slow && len(h.active) > few {
+		// A racy ground's mutants change every schedule, which defeats bisection.
 		return slices.DeleteFunc(slices.Clone(h.active), func(name string) bool {
 			return slices.ContainsFunc(h.grounds, func(g *ground) bool { return g.racy && slices.Contains(g.reached, name) })
 		})

@@ -25,7 +25,7 @@ const stopDelay = time.Second
 type burst struct {
 	appends, size int
 	sync          time.Duration // added to the follower's syncs
-	rate          int           // of its connections
+	rate          int           // bytes per second on the follower's connections
 }
 
 // stopPlan has one group, whose log is not compacted during a burst.

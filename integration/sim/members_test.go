@@ -17,7 +17,7 @@ import (
 const (
 	// growthPrefix begins the names of the modes in which a standalone node grows into a cluster, as features and as statistics.
 	growthPrefix = "mode/growth with "
-	growthShare  = 24 // of each of them
+	growthShare  = 24 // share of each growth mode
 )
 
 func growthStores() []string { return []string{"a directory", "S3", "local objects"} }

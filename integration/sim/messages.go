@@ -31,7 +31,7 @@ type message struct {
 // fate is what happens to a message. The zero value lets it pass.
 type fate struct {
 	drop   bool          // dropping a reliable message resets its connection
-	delay  time.Duration // on top of the latency
+	delay  time.Duration // added to the latency
 	repeat time.Duration // if not 0, an unreliable message arrives again so much later
 }
 
@@ -189,7 +189,8 @@ func (c *conn) dispatch(data []byte, describe func() message) {
 	switch {
 	case c.err != nil, f.drop && m.unreliable:
 		return
-	case f.drop: // what was sent before it still arrives, and each end learns of the reset in its own time
+	case f.drop:
+		// What was sent before this message still arrives, and each end learns of the reset in its own time.
 		c.send(segment{sent: time.Now(), end: syscall.ECONNRESET}, f.delay)
 		c.abort()
 		return

@@ -117,7 +117,8 @@ func TestMutantsFitTheSource(t *testing.T) {
 		t.Error("there are no mutants")
 	}
 	for _, bug := range m.all {
-		files, _ := filepath.Glob(filepath.Join(moduleRoot, bug.pkg, "*_test.go")) // an invalid pattern finds no test
+		// An invalid pattern finds no test.
+		files, _ := filepath.Glob(filepath.Join(moduleRoot, bug.pkg, "*_test.go"))
 		if !slices.ContainsFunc(files, func(file string) bool {
 			source, err := os.ReadFile(file)
 			return err == nil && bytes.Contains(source, []byte("\nfunc "+bug.test+"("))

@@ -268,7 +268,8 @@ func (c *Cluster) CreateBackup(name string) error {
 func (c *Cluster) DeleteBackup(name string) error {
 	return c.changeBackup("delete", name, func(b admin.Backup) bool { return b.Name == "" }, func(ctx context.Context) error {
 		err := c.Admin().DeleteBackup(ctx, name)
-		if p, ok := errors.AsType[*admin.Problem](err); ok && p.Status == 404 { // an earlier attempt has deleted it
+		if p, ok := errors.AsType[*admin.Problem](err); ok && p.Status == 404 {
+			// An earlier attempt has deleted it.
 			return nil
 		}
 		return err

@@ -44,7 +44,8 @@ func newOperator(c *Cluster, l *load) *operator {
 	if store := c.Plan.Config.Cold.Store; store.Shared() {
 		o.store = store.URL
 	}
-	if c.Plan.Grows { // its second machine exists from now on, so that the seed draws faults of links too
+	if c.Plan.Grows {
+		// The second machine exists from now on, so that the seed draws faults of links too.
 		o.newNode()
 	}
 	return o
@@ -80,7 +81,8 @@ func (o *operator) actions() []action {
 		{"copy a backup", shared, o.copyBackup, unnoticed},
 		{"copy the data directories", !shared, o.copyDisks, unnoticed},
 		{"compare the replicas", nodes > 1, o.CompareReplicas, unnoticed},
-		{"scrub", o.Plan.UploadTime == 0 || o.Plan.Nodes == 1, o.scrub, unnoticed}, // many saturated groups take too long
+		// Many saturated groups take too long.
+		{"scrub", o.Plan.UploadTime == 0 || o.Plan.Nodes == 1, o.scrub, unnoticed},
 		{"bit rot", nodes > 1, o.outliveRot, disturbing},
 		{"upgrade", slices.ContainsFunc(o.Nodes(), isOld), o.upgrade, disturbing},
 	}

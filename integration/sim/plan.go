@@ -16,14 +16,15 @@ import (
 // Plan is the cluster that a seed stands for. A test may change it before it calls Run.
 type Plan struct {
 	Seed   uint64
-	Length time.Duration // of the faults
+	Length time.Duration // duration of the faults
 	Mix    Mix
 
-	Nodes, Edges int           // one node is a standalone server
-	Config       config.Config // what all servers have in common; Config.Cold.Store names their object store
-	Shards       int           // of each journal
-	PerNode      int           // see server.Environment.GroupsPerNode
-	BatchBytes   int           // see server.Environment.BatchBytes
+	Nodes, Edges int // one node is a standalone server
+	// Config is what all servers have in common; Config.Cold.Store names their object store.
+	Config     config.Config
+	Shards     int // shards per journal
+	PerNode    int // see server.Environment.GroupsPerNode
+	BatchBytes int // see server.Environment.BatchBytes
 
 	// Dense gives more episodes with fewer requests each, holds goroutines, restarts nodes on full disks, and adds forks.
 	Dense bool
@@ -70,7 +71,8 @@ func NewPlan(seed uint64, length time.Duration) Plan {
 
 	c.Groups = pick(r, 1, 2, 2, 3)
 	c.SegmentBytes = pick[int64](r, 32<<10, 64<<10, 128<<10)
-	c.Limits.CacheStreams = 1 + int(seed%4) // nearly every operation on an idle stream is a cache miss
+	// Nearly every operation on an idle stream is a cache miss.
+	c.Limits.CacheStreams = 1 + int(seed%4)
 	c.Hot.Bytes = pick[int64](r, 256<<10, 512<<10, 4<<20)
 	if p.StoreLatency > time.Millisecond {
 		// Bytes leave memory only after they are in the store, and no flush runs during a checkpoint: about five requests,
@@ -98,9 +100,11 @@ func NewSwarmPlan(seed uint64, length time.Duration) Plan {
 	}
 	p.Config.Hot.Bytes *= 4 // a burst of large appends must fit, or the server rightly refuses some
 	if p.Nodes > 1 && r.IntN(4) == 0 {
-		p.FeatureVersion = pick(p.Rand("release"), harness.DistinctReleases()[1:]...).FeatureVersion // 0.1 has no rolling upgrade
+		// Release 0.1 has no rolling upgrade.
+		p.FeatureVersion = pick(p.Rand("release"), harness.DistinctReleases()[1:]...).FeatureVersion
 	}
-	if p.Edges > 0 && r.IntN(2) == 0 { // edges serve from checkpoints, so short-lived streams must get into one
+	if p.Edges > 0 && r.IntN(2) == 0 {
+		// Edges serve from checkpoints, so short-lived streams must get into one.
 		p.Config.Cold.Interval = time.Second
 	}
 	memory := pick[int64](p.Rand("memory"), config.MinMemory, config.MinMemory, 512<<20, 1<<30, 2<<30)

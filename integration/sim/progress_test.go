@@ -33,11 +33,16 @@ const (
 	probePrefix = "probes/"
 
 	// The bounds of core/cold/DESIGN.md, docs/operate/store-health.md and docs/reference/limits.md.
-	roundTime       = 3 * time.Second  // of a node's jobs in the store, besides their requests
-	handOffTime     = 30 * time.Second // for a leader to notice that it cannot write a checkpoint, and to be replaced
-	journalSegments = 20               // of each shard: 17, and one each for an idle shard, a large append and a snapshot
-	stalledJournal  = 4                // times as many, on a node with a group that cannot take snapshots
-	gracePerIndex   = 4                // times its index more, on a leader whose follower lags
+
+	// roundTime bounds a round of a node's jobs in the store, besides their requests.
+	roundTime = 3 * time.Second
+	// handOffTime is the time for a leader to notice that it cannot write a checkpoint, and to be replaced.
+	handOffTime = 30 * time.Second
+	// journalSegments is the limit per shard: 17, and one each for an idle shard, a large append and a snapshot.
+	journalSegments = 20
+	// stalledJournal multiplies journalSegments on a node with a group that cannot take snapshots.
+	stalledJournal = 4
+	gracePerIndex  = 4 // times its index more, on a leader whose follower lags
 )
 
 func progressKinds() []string { return []string{checkedCheckpoint, checkedDeletion, checkedJournal} }
@@ -50,24 +55,26 @@ type progress struct {
 	load *load
 
 	mu     sync.Mutex
-	probes map[string]time.Time // when each was acknowledged, until a checkpoint has it
+	probes map[string]time.Time // when each probe was acknowledged, until a checkpoint has it
 
-	store     string // the URL to which the next fields refer
-	roots     map[uint32]*checkpoint
-	split     time.Time            // when the last new group was seen
-	moving    bool                 // the cluster has changed its store, and not recovered yet
-	inherited map[string]bool      // objects from before either, which other groups or backups in another store may keep
-	objects   map[string]time.Time // those that have had bytes of a stream, and since when nothing needs them; zero while something does
+	store  string // the URL to which the next fields refer
+	roots  map[uint32]*checkpoint
+	split  time.Time // when the last new group was seen
+	moving bool      // the cluster has changed its store, and not recovered yet
+	// inherited holds the objects from before a split or a change of store, which other groups or backups in another store may keep.
+	inherited map[string]bool
+	// objects maps each object that has had bytes of a stream to the time since when nothing needs it; zero while something does.
+	objects map[string]time.Time
 
-	long map[*process]time.Time // since when a journal is above its limit
+	long map[*process]time.Time // when each journal exceeded its limit
 }
 
 // checkpoint is what a root refers to.
 type checkpoint struct {
 	*manifest.Root
-	elected time.Time // when its term was first seen
+	elected time.Time // when the root's term was first seen
 	streams map[string]bool
-	objects map[string]bool // with bytes of the streams
+	objects map[string]bool // objects with bytes of the streams
 }
 
 func newProgress(l *load) *progress {

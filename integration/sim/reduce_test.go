@@ -13,7 +13,8 @@ import (
 
 // reduceSeed looks for a smaller plan that fails with the same symptom, until ctx ends, and describes it. dir has the files of the failure.
 func reduceSeed(ctx context.Context, p Plan, dir, symptom string) string {
-	schedule, _ := os.ReadFile(filepath.Join(dir, "schedule.txt")) // without it, only the length is reduced
+	// Without the schedule, only the length is reduced.
+	schedule, _ := os.ReadFile(filepath.Join(dir, "schedule.txt"))
 	var features []string
 	for line := range strings.Lines(string(schedule)) {
 		if feature, ok := strings.CutPrefix(strings.TrimSpace(line), usesPrefix); ok {

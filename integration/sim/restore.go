@@ -23,7 +23,7 @@ type Disk = faultfs.FS
 
 const (
 	dataDir   = "/data"
-	storesDir = "/stores" // has the dir: stores
+	storesDir = "/stores" // parent directory of the dir: stores
 )
 
 // directoryOf returns the URL of a dir: store on a node's disk. Each has its own path, so that one machine can mount all.

@@ -90,7 +90,8 @@ func TestADeletedBackupStaysDeleted(t *testing.T) {
 				s.write(5)
 				s.must(errors.Join(s.CreateBackup("deleted"), s.CreateBackup("kept")))
 				resume := s.AddStoreFault(func(r StoreRequest) StoreFault {
-					return StoreFault{Refuse: !c.copied && strings.HasPrefix(r.Key, "probe/")} // each round of a migration begins with one
+					// Each round of a migration begins with a probe.
+					return StoreFault{Refuse: !c.copied && strings.HasPrefix(r.Key, "probe/")}
 				})
 				s.restartWith(second)
 				if c.copied {
@@ -286,8 +287,8 @@ func TestTheHeartbeatNamesAllGroups(t *testing.T) {
 }
 
 const (
-	scenePause   = 20 * time.Millisecond // between two polls or attempts
-	sceneAttempt = 3 * time.Second       // until a writer asks another node
+	scenePause   = 20 * time.Millisecond // delay between two polls or attempts
+	sceneAttempt = 3 * time.Second       // time until a writer asks another node
 	sceneLine    = 20_000                // bytes of an append
 )
 
@@ -306,7 +307,7 @@ func scenePlan(nodes int) Plan {
 type scene struct {
 	*Cluster
 	transport http.RoundTripper
-	writers   []*sceneWriter // of four streams, from the first write on
+	writers   []*sceneWriter // writers of four streams, from the first write on
 }
 
 // sceneFailure is the panic with which a scenario ends early.

@@ -28,7 +28,7 @@ const (
 type callKind struct {
 	seam    seam
 	name    string
-	changes bool // it writes to a disk or a store
+	changes bool // the call writes to a disk or a store
 	after   bool // the call has taken effect, and is about to return
 }
 
@@ -45,12 +45,12 @@ type call struct {
 	callKind
 	from     netip.Addr
 	possible buggify.Fault
-	number   int // among all calls of its kind so far, from 1
+	number   int // ordinal among all calls of its kind so far, from 1
 }
 
 // callFate is what happens to a call. The zero value lets it pass.
 type callFate struct {
-	delay time.Duration // of the call, or of its effect if it is late
+	delay time.Duration // delay of the call, or of its effect if it is late
 	fault buggify.Fault
 }
 

@@ -22,9 +22,10 @@ import (
 // The tests of this file are scenarios with a node that hangs or is slow. Their limits are in simulated time.
 
 const (
-	resumeLimit  = 5 * time.Second  // until appends and reads succeed through the other nodes
-	unreadyLimit = 10 * time.Second // until a node that cannot serve fails /readyz
-	handOffLimit = 30 * time.Second // until a slow node leads nothing
+	// resumeLimit bounds the time until appends and reads succeed through the other nodes.
+	resumeLimit  = 5 * time.Second
+	unreadyLimit = 10 * time.Second // time until a node that cannot serve fails /readyz
+	handOffLimit = 30 * time.Second // time until a slow node leads nothing
 )
 
 // TestAHungLeaderIsReplaced stops the disk of the node that leads most groups, and later lets it go on.

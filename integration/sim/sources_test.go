@@ -103,7 +103,8 @@ func TestAnEdgeReadsPastItsHungLinkToALeader(t *testing.T) {
 		s.write(1)
 		s.fillBucket()
 		s.awaitBalance()
-		edge, old := s.Edges()[0], s.writeOld(2) // of several pieces, which must not each wait for the leader
+		// The stream consists of several pieces, which must not each wait for the leader.
+		edge, old := s.Edges()[0], s.writeOld(2)
 		for _, n := range s.Nodes() {
 			s.readInTime(edge, old)
 			heal := s.network.add(rule{hold: true, match: func(from, to netip.Addr) bool {

@@ -23,7 +23,7 @@ import (
 // StoreRequest describes a request of a server to an object store.
 type StoreRequest struct {
 	Server   *Server
-	URL, Key string // of the store, and of the object or the prefix
+	URL, Key string // the store's URL, and the object's key or the prefix
 	Write    bool
 }
 
@@ -40,15 +40,16 @@ func (r StoreRequest) kind() string {
 
 // StoreFault is what happens to a request. The zero value lets it pass.
 type StoreFault struct {
-	Delay        time.Duration // before the store acts; it also acts if the caller has given up by then
+	// Delay is the time before the store acts; it also acts if the caller has given up by then.
+	Delay        time.Duration
 	Refuse       bool
 	Missing      bool // the store says that it has no such object
 	LoseResponse bool // the store acts, and the caller gets an error
 
-	DelayResponse time.Duration // after the store has acted
+	DelayResponse time.Duration // delay after the store has acted
 	Repeat        time.Duration // if not 0, the store executes a write again so much later
 	CutShort      bool          // the response to a read breaks off
-	FlipBit       bool          // in the response to a read
+	FlipBit       bool          // flip a bit in the response to a read
 }
 
 // stores are the object stores of a simulation, by URL.
@@ -140,7 +141,8 @@ func (s remoteStore) request(ctx context.Context, key string, write bool, do fun
 		}
 		return do(context.Background())
 	}
-	if e.fault == buggify.Late || !sleep(ctx, time.Until(arrives)) { // the connection breaks, or the caller gives up
+	if e.fault == buggify.Late || !sleep(ctx, time.Until(arrives)) {
+		// The connection breaks, or the caller gives up.
 		if write {
 			time.AfterFunc(time.Until(arrives), func() { _, _ = act() })
 		}

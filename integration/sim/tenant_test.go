@@ -22,8 +22,9 @@ type tenant struct {
 	load   *load
 	random *rand.Rand
 
-	ready    bool           // the bucket has its streams and its subscription, which need a recent feature version
-	settings map[string]any // that it has sent last
+	// ready is set once the bucket has its streams and its subscription, which need a recent feature version.
+	ready    bool
+	settings map[string]any // the settings sent last
 	lossy    bool           // there was retention without compaction, which may drop rows
 
 	rows    map[string]int // by key: the append that has written it last

@@ -147,7 +147,8 @@ func (t *tenant) auditQuota(ctx context.Context) error {
 	}
 	limit := quota + largestFold // an earlier fork may have had room before the quota
 	if t.settings["keep_bytes"] != nil {
-		limit += forks * largestFold / 2 // retention makes room, which requests and leaders may use at the same time
+		// Retention makes room, which requests and leaders may use at the same time.
+		limit += forks * largestFold / 2
 	}
 	if usage.Bytes > limit {
 		return fmt.Errorf("the bucket stores %d bytes", usage.Bytes)

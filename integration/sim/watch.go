@@ -41,13 +41,14 @@ type watch struct {
 // machine is what the watch knows of one disk, and of the process that runs on it.
 type machine struct {
 	server  *Server
-	disk    *faultfs.FS // of the last process
+	disk    *faultfs.FS // disk of the last process
 	history *history    // nil until a process has needed it
 	current bool        // history is that of the last process
 	groups  map[uint32]*storedGroup
 	frames  map[[frameHeader]byte]bool // the headers of all that were written
 
-	open     func() []*replica.Group // returns the replicas of the process; nil unless one has opened them
+	// open returns the replicas of the process; nil unless one has opened them.
+	open     func() []*replica.Group
 	replicas []*watchedReplica
 }
 
@@ -70,7 +71,7 @@ type groupHistory struct {
 
 	applied uint64   // the highest of any replica
 	agreed  uint64   // the highest commit index of a replica without an uncommitted configuration
-	voters  []string // of that replica
+	voters  []string // voters of the replica that set agreed
 }
 
 type entryID struct{ index, term uint64 }

@@ -30,10 +30,11 @@ func (d *document) String() string {
 // documents reads which objects the documents of a store refer to. It uses the product's decoders, and none of its
 // reasoning about what may be deleted. It skips what it cannot read: tests damage documents, and others check those.
 type documents struct {
-	mu      sync.Mutex
-	tables  map[string]map[string][]uint64 // the objects of each stream; tables never change
-	seen    map[string]*document           // by the store's name and the content
-	deleted map[manifest.BackupID]bool     // its deletion has begun, although the remaining parts may have all slots
+	mu     sync.Mutex
+	tables map[string]map[string][]uint64 // the objects of each stream; tables never change
+	seen   map[string]*document           // by the store's name and the content
+	// deleted holds the backups whose deletion has begun, although the remaining parts may have all slots.
+	deleted map[manifest.BackupID]bool
 }
 
 func isDocument(key string) bool {

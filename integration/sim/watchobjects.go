@@ -29,7 +29,7 @@ type objectWatch struct {
 
 	objectsMu sync.Mutex
 	strict    bool            // see expectNoDamage
-	dirs      map[string]bool // that have objects, on any node's disk
+	dirs      map[string]bool // directories that have objects, on any node's disk
 	destroyed map[string]bool // keys whose last copy a server has deleted
 	reading   map[*watchedReplica]bool
 }

@@ -18,7 +18,7 @@ type watchedReplica struct {
 	checked uint64 // the commit index up to which its log was compared
 
 	unstored []uint64  // the last log indexes seen while Raft's members differ from the log's
-	since    time.Time // when they began to differ
+	since    time.Time // when Raft's members began to differ from the log's
 
 	behind  []string  // the group's voters, if the replica has others
 	waiting time.Time // when behind was set
@@ -76,7 +76,8 @@ func (w *watch) checkReplica(m *machine, r *watchedReplica, v raftgroup.View, he
 	h := w.group(m, r.ID)
 	if v.Agreed.To > h.agreed {
 		h.agreed, h.voters = v.Agreed.To, v.Voters
-		if h.first == "" && len(h.members) == 0 { // it began with a snapshot, after a split or a restore
+		if h.first == "" && len(h.members) == 0 {
+			// The group began with a snapshot, after a split or a restore.
 			h.first = describeMembers(v.Voters, v.Learners)
 		}
 	}
@@ -137,7 +138,8 @@ func (w *watch) checkMembers(m *machine, r *watchedReplica, h *groupHistory, v r
 	if !slices.Contains(r.unstored, v.Last) {
 		r.unstored = append(r.unstored, v.Last)
 	}
-	if len(r.unstored) > 2 && time.Since(r.since) >= time.Second { // two polls may each meet another correction
+	// Two polls may each meet another correction.
+	if len(r.unstored) > 2 && time.Since(r.since) >= time.Second {
 		w.failf("%s uses %s in group %d, but its log has %s", m.server, used, r.ID, stored)
 	}
 }

@@ -21,7 +21,7 @@ const region = "eu-west-1"
 // and lets tests change what AWS answers.
 type account struct {
 	t    *testing.T
-	url  string // of the proxy
+	url  string // URL of the proxy
 	moto *url.URL
 
 	// moto is not thread-safe. For example, DescribeAlarms fails if an alarm is created meanwhile.
@@ -31,7 +31,7 @@ type account struct {
 	answers map[string]answer // by action or X-Amz-Target; these requests do not reach moto
 	service map[string]any    // the last CreateService request of ECS
 	upkeep  string            // the last instance maintenance policy of a group, as XML
-	policy  []byte            // of the bucket
+	policy  []byte            // bucket policy
 }
 
 // answer returns the body of a response.

@@ -23,11 +23,12 @@ type cloud struct {
 	state []resource
 	roles map[string]*role // by name
 
-	vpc         *host        // has the bridge and the load balancer; the operator works there
-	gateway     netip.Prefix // its address
-	lastAddress netip.Addr   // that a task or a function got
-	names       []string     // of the endpoint and of the function's URL, which resolve to the gateway
-	certificate string       // file, for those names
+	vpc         *host        // host of the bridge, the load balancer and the operator
+	gateway     netip.Prefix // address of the vpc host
+	lastAddress netip.Addr   // last address given to a task or a function
+	// names holds the host names of the endpoint and of the function's URL, which resolve to the gateway.
+	names       []string
+	certificate string // file, for those names
 	trust       *tls.Config
 	balancer    *balancer
 	traces      xray

@@ -125,7 +125,8 @@ func (c *collector) scrape(ctx context.Context, aws *account) {
 	emf, job := c.Exporters.EMF, c.Receivers.Prometheus.Config.Jobs[0]
 	kept, values := regexp.MustCompile(`(?m)^(`+job.Keep[0].Regex+`)(?:\{.*\})? (\S+)$`), map[string]string{}
 	for _, target := range job.Static[0].Targets {
-		text, _ := harness.Get(ctx, &http.Client{Transport: c.host.transport}, "http://"+target+"/metrics") // none while it is down
+		// There are no metrics while the target is down.
+		text, _ := harness.Get(ctx, &http.Client{Transport: c.host.transport}, "http://"+target+"/metrics")
 		for _, sample := range kept.FindAllStringSubmatch(string(text), -1) {
 			values[sample[1]] = sample[2]
 		}

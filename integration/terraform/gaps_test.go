@@ -107,7 +107,8 @@ func (a *account) complete(action string, request, response []byte) []byte {
 			form.Get("InstanceMaintenancePolicy.MinHealthyPercentage"), form.Get("InstanceMaintenancePolicy.MaxHealthyPercentage"))
 	case "DescribeAutoScalingGroups":
 		return []byte(strings.ReplaceAll(string(response), "<MinSize>", a.upkeep+"<MinSize>"))
-	case "DescribeLaunchTemplateVersions": // moto mixes the template's own tags into those for its machines
+	case "DescribeLaunchTemplateVersions":
+		// moto mixes the template's own tags into those for its machines.
 		return regexp.MustCompile(`(?s)<item>\s*<resourceType>launch-template</resourceType>.*?</tagSet>\s*</item>`).ReplaceAll(response, nil)
 	}
 	return nil

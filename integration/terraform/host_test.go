@@ -28,7 +28,7 @@ import (
 type host struct {
 	t         *testing.T
 	name      string
-	pid       int // of unshare
+	pid       int // process id of unshare
 	env       []string
 	transport *http.Transport // connects from this host
 	powerOff  func()

@@ -78,7 +78,7 @@ func (s statement) covers(c awsCall) bool {
 // awsCall is a request as IAM sees it.
 type awsCall struct {
 	action, resource string
-	keys             map[string]string // of conditions
+	keys             map[string]string // condition keys
 }
 
 // peek returns the body of a request, and leaves it there.

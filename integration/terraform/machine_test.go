@@ -47,7 +47,8 @@ case "$1 $2" in
     exec cp "$from" "$2" ;;
 "secretsmanager get-secret-value") echo "secret of $4" ;;
 esac`)
-	m.program("install", `[[ $1 == -d ]] || exec /usr/bin/install "$@"; mkdir -p "${@: -1}"`) // without owners
+	// This install creates directories without setting owners.
+	m.program("install", `[[ $1 == -d ]] || exec /usr/bin/install "$@"; mkdir -p "${@: -1}"`)
 	for _, name := range []string{"systemctl", "dnf", "useradd", "chown", "opt/aws/amazon-cloudwatch-agent/bin/amazon-cloudwatch-agent-ctl"} {
 		m.program(name, `echo "$(basename "$0") $*" >>"$ROOT/calls"`)
 	}

@@ -66,7 +66,7 @@ func schemaFilter(socket string, used []string) *http.Server {
 				return nil
 			}
 			defer r.Body.Close()
-			const prefix = 5 // of a gRPC message: a compression flag and the length
+			const prefix = 5 // gRPC message prefix: a compression flag and the length
 			frame, err := io.ReadAll(r.Body)
 			if err != nil || len(frame) < prefix {
 				return err
@@ -80,7 +80,8 @@ func schemaFilter(socket string, used []string) *http.Server {
 
 // usedSchemas removes the unused resource types and data sources from a GetProviderSchema.Response.
 func usedSchemas(message []byte, used []string) (kept []byte, err error) {
-	const resourceSchemas, dataSourceSchemas = 2, 3 // maps, whose entries begin with the type's name
+	// These fields are maps, whose entries begin with the type's name.
+	const resourceSchemas, dataSourceSchemas = 2, 3
 	for len(message) > 0 {
 		number, _, n := protowire.ConsumeField(message)
 		if n < 0 {

@@ -62,7 +62,8 @@ func (r *rehearsal) check() {
 		if strings.HasPrefix(line, "skip") || strings.Contains(line, r.token) {
 			r.t.Errorf("check.sh says: %s", line)
 		}
-		if regexp.MustCompile(`^ok +streams`).MatchString(line) { // the next lines look for its stream in S3
+		if regexp.MustCompile(`^ok +streams`).MatchString(line) {
+			// The next lines look for this step's stream in S3.
 			r.flush()
 		}
 	})

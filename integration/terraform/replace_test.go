@@ -55,7 +55,8 @@ esac`)
 // TestNoReplacementCostsAQuorum gives the script a status, and sees whether it ends the machine of node a.
 func TestNoReplacementCostsAQuorum(t *testing.T) {
 	const absent = " is wanted, but is not a member"
-	const needsSecret = "[[ $* == *' --secret-file /var/lib/ursula/admin-secret'* ]] || exit 1\n" // as with a rule for administer
+	// Require the secret, as with a rule for administer.
+	const needsSecret = "[[ $* == *' --secret-file /var/lib/ursula/admin-secret'* ]] || exit 1\n"
 	for name, row := range map[string]struct {
 		verdict, voters string
 		ends, goesOn    bool

@@ -54,7 +54,8 @@ func (l listenerRule) fits(r *http.Request) bool {
 
 func matches(patterns []string, text string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
-		ok, err := path.Match(pattern, strings.ReplaceAll(text, "/", ".")) // the wildcard of a rule also matches slashes
+		// The wildcard of a rule also matches slashes.
+		ok, err := path.Match(pattern, strings.ReplaceAll(text, "/", "."))
 		return ok && err == nil
 	})
 }

@@ -27,7 +27,8 @@ func (c *cloud) deployEdge(program string) {
 	address, as := c.freeAddress(), c.role(task.text("task_role_arn"))
 	h := c.addHost("edge", address, as)
 	for _, container := range containers {
-		command := []string{"env", "AWS_REGION=" + region, "URSULA_DATA=/var/lib/ursula", "URSULA_LISTEN=:4437"} // of Fargate and the image
+		// Fargate and the image set these variables.
+		command := []string{"env", "AWS_REGION=" + region, "URSULA_DATA=/var/lib/ursula", "URSULA_LISTEN=:4437"}
 		for _, variable := range container.Environment {
 			if command = append(command, variable.Name+"="+variable.Value); variable.Name == "AOT_CONFIG_CONTENT" {
 				c.collect(h, as, variable.Value)

@@ -19,7 +19,7 @@ import (
 // workspace is a copy of terraform/ beside a program to deploy.
 type workspace struct {
 	t   *testing.T
-	top string // has terraform/ and dist/
+	top string // directory that has terraform/ and dist/
 	dir string // where terraform runs
 	env []string
 }

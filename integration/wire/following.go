@@ -23,7 +23,7 @@ type Report struct {
 	Event    string
 	Stream   string `json:"stream_id"`
 	Next     string `json:"next_offset"`
-	Status   any    // of a stream, or of an error
+	Status   any    // status of a stream, or of an error
 	UpToDate bool   `json:"up_to_date"`
 	Closed   bool
 	Messages []json.RawMessage

@@ -26,7 +26,8 @@ func TestOnlyWhatWasNeverSentIsNotSent(t *testing.T) {
 	go server.Serve(l)
 	defer server.Close()
 	c := New("http://" + l.Addr().String())
-	if _, err := c.Read(t.Context(), "a", "-1"); err != nil { // the transport sends again on used connections only
+	// The transport sends again on used connections only.
+	if _, err := c.Read(t.Context(), "a", "-1"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Read(t.Context(), "a", "-1"); err == nil || errors.Is(err, ErrNotSent) {

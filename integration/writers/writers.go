@@ -31,7 +31,7 @@ type writer struct {
 	interval time.Duration
 	servers  []*wire.Client
 	at       int
-	lines    atomic.Int64 // that were acknowledged
+	lines    atomic.Int64 // number of acknowledged lines
 	retries  int
 	err      error
 	ended    atomic.Bool

@@ -27,7 +27,7 @@ const (
 
 const (
 	scratchPrefix = "ursula-check-"
-	scratchTTL    = 10 * time.Minute // in addition to Options.Idle
+	scratchTTL    = 10 * time.Minute // added to Options.Idle
 	maxBatch      = 1 << 20
 )
 
@@ -78,7 +78,7 @@ type checker struct {
 	pooled, fresh *http.Transport
 	plain         *client.Stream // writes what the reading steps expect
 
-	tail       client.Offset // after the last acknowledged write
+	tail       client.Offset // offset after the last acknowledged write
 	created    bool
 	refused    bool // the create has certainly made no stream
 	expiring   bool // the server has shown the TTL
@@ -101,8 +101,9 @@ type step struct {
 	as      headers
 	do      func(context.Context, *client.Stream) error
 	edit    func(*http.Request) error // changes each request; may be nil
-	anyType bool                      // its reads are not of the JSON stream
-	atTail  bool                      // its reads end at the tail of the open stream, so no browser may reuse them
+	anyType bool                      // the step's reads are not of the JSON stream
+	// atTail is set if the step's reads end at the tail of the open stream, so no browser may reuse them.
+	atTail bool
 }
 
 // run runs and reports steps, and returns whether all have passed.

@@ -98,7 +98,8 @@ func (c *checker) documents(ctx context.Context, s *client.Stream) error {
 
 // publishAndLoad publishes a snapshot, which the next bootstrap must return.
 func publishAndLoad(ctx context.Context, s *client.Stream) error {
-	before, err := s.Bootstrap(ctx) // first, because at a URL without these routes the PUT would create a stream
+	// Bootstrap comes first, because at a URL without these routes the PUT would create a stream.
+	before, err := s.Bootstrap(ctx)
 	if err != nil {
 		return err
 	}

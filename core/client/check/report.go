@@ -37,7 +37,7 @@ type report struct {
 	out                io.Writer
 	secrets            []string // longest first, because one may contain another
 	failed, unfinished int
-	err                error // of out
+	err                error // error from writing to out
 }
 
 func newReport(out io.Writer, u *url.URL, token string) *report {

@@ -16,7 +16,7 @@ type headers string
 
 const (
 	plain   headers = "plain"
-	browser headers = "browser" // of a page on the front's own origin
+	browser headers = "browser" // headers of a page on the front's own origin
 )
 
 var errEnded = errors.New("the SSE response has ended early")
@@ -24,9 +24,10 @@ var errEnded = errors.New("the SSE response has ended early")
 // transport sends the requests of one step, and reports the faults that the client would tolerate.
 type transport struct {
 	step
-	pooled    *http.Transport
-	fresh     *http.Transport // for reads, which net/http silently repeats if a reused connection breaks
-	connected bool            // an SSE response has begun
+	pooled *http.Transport
+	// fresh is used for reads, which net/http silently repeats if a reused connection breaks.
+	fresh     *http.Transport
+	connected bool // an SSE response has begun
 }
 
 // RoundTrip implements http.RoundTripper.

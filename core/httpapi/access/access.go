@@ -32,12 +32,18 @@ type Operation string
 
 // The operations. For each one, the comment says what kind of name the caller passes to Policy.Allow with it.
 const (
-	Read    Operation = "read"    // a stream; this includes a fork's source and a stream linked to a subscription
-	ReadAll Operation = "readall" // a subscription's pattern, or a listing's prefix plus "**"; includes future streams
-	Append  Operation = "append"  // a stream; this includes one to which a subscription appends its wakes
-	Create  Operation = "create"  // a stream
-	Delete  Operation = "delete"  // a stream
-	Manage  Operation = "manage"  // a bucket: create, change or delete it; "*" is the list of all buckets
+	// Read takes a stream; this includes a fork's source and a stream linked to a subscription.
+	Read Operation = "read"
+	// ReadAll takes a subscription's pattern, or a listing's prefix plus "**". It includes future streams.
+	ReadAll Operation = "readall"
+	// Append takes a stream; this includes one to which a subscription appends its wakes.
+	Append Operation = "append"
+	// Create takes a stream.
+	Create Operation = "create"
+	// Delete takes a stream.
+	Delete Operation = "delete"
+	// Manage takes a bucket to create, change or delete; "*" is the list of all buckets.
+	Manage Operation = "manage"
 
 	// Subscribe is any request to the subscription API below __ds; its name is "bucket/__ds/...". Some of these
 	// requests carry no client credential: ack, callback and release requests have the token of a subscription's wake
@@ -137,7 +143,8 @@ type Grant struct {
 	Signed  bool      // the credential is the token of a signed URL, for a stream or a prefix
 	NoPin   bool      // for a fork's source: the fork may not pin the source's name and bytes
 	Done    func()    // releases the request's share of a concurrency limit; nil: there is none
-	Refund  func()    // like Done, but also gives back its share of a rate limit; set only by TryAllow, and may be nil
+	// Refund is like Done, but also returns the request's share of a rate limit. Only TryAllow sets it, and it may be nil.
+	Refund func()
 
 	// Client is the name under which the server counts this client's use of shared resources, such as memory. A policy
 	// leaves it empty if it does not know the client. httpapi.Ask then fills in a name based on the client's network
@@ -216,7 +223,8 @@ func QueryToken(query string) string {
 	if !found {
 		return ""
 	}
-	token, _ := url.QueryUnescape(query[len(before) : len(query)-len(after)]) // malformed escapes yield "", which is not a valid token
+	// Malformed escapes yield "", which is not a valid token.
+	token, _ := url.QueryUnescape(query[len(before) : len(query)-len(after)])
 	return token
 }
 
@@ -270,7 +278,8 @@ func (e *Uncovered) Unwrap() error { return e.Err }
 // Unauthenticated is the refusal of a request without a valid credential.
 type Unauthenticated struct {
 	Challenge string // value of WWW-Authenticate, such as `Bearer realm="ursula"`
-	Reason    string // shown to the client, such as "the token has expired"; must not contain the token
+	// Reason is shown to the client, such as "the token has expired". It must not contain the token.
+	Reason string
 }
 
 // Error implements error.

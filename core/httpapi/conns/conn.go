@@ -21,13 +21,18 @@ const (
 // open connections (Options.Max).
 type Conn struct {
 	*net.TCPConn
-	listener  *Listener
-	accepted  time.Time
-	address   string                 // client name made from the peer's IP address; used until Charge is called
-	refused   atomic.Bool            // Listener.promote found no room for it, or MarkRefused was called
-	index     int                    // in listener.conns, or in listener.spares; guarded by listener.mu
-	spare     atomic.Bool            // in listener.spares, beyond the connection limit; changes under listener.mu
-	displaced atomic.Bool            // it is being closed because a spare connection took its place
+	listener *Listener
+	accepted time.Time
+	// address is a client name derived from the peer's IP address. It is used until Charge is called.
+	address string
+	// refused is set if Listener.promote found no room for the connection, or MarkRefused was called.
+	refused atomic.Bool
+	// index is the position in listener.conns or listener.spares. It is guarded by listener.mu.
+	index int
+	// spare is set while the connection is in listener.spares, beyond the connection limit. It changes under listener.mu.
+	spare atomic.Bool
+	// displaced is set if the connection is being closed because a spare one took its place.
+	displaced atomic.Bool
 	client    atomic.Pointer[string] // name from the last call of Charge; nil before the first
 	state     atomic.Int64
 	inHead    atomic.Bool  // net/http is waiting for the head of a request

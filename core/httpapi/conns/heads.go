@@ -14,7 +14,8 @@ var errNoMemory = errors.New("the heads of other requests have used up their mem
 func (c *Conn) Read(p []byte) (int, error) {
 	n, err := c.TCPConn.Read(p)
 	if c.inHead.Load() && c.Buffered(n) && c.listener.heads.Load() > c.listener.options.HeadBytes {
-		return 0, &net.OpError{Op: "read", Net: "tcp", Err: errNoMemory} // net/http then closes the connection
+		// This error makes net/http close the connection.
+		return 0, &net.OpError{Op: "read", Net: "tcp", Err: errNoMemory}
 	}
 	return n, err
 }

@@ -46,8 +46,9 @@ type Listener struct {
 	net.Listener
 	options Options
 	began   time.Time
-	refused [MaxRefused]*net.TCPConn // ring of the latest refused connections; only the goroutine in Accept uses it
-	retired atomic.Bool              // the listening socket is closed
+	// refused is a ring of the latest refused connections; only the goroutine in Accept uses it.
+	refused [MaxRefused]*net.TCPConn
+	retired atomic.Bool // the listening socket is closed
 	closing sync.Once
 	closed  chan struct{}
 

@@ -14,9 +14,11 @@ type sample struct {
 	now      int64 // nanoseconds since the listener's start, as in Conn.state
 	keepUsed time.Duration
 
-	clients      fair.Sample[*Conn] // connections within the limit, by client; excludes s.unidentified
-	idle         []idleConn         // the idle connections in s.clients
-	unidentified []*Conn            // within the limit and idle; no request has identified their client
+	// clients holds the connections within the limit, by client, except those in s.unidentified.
+	clients fair.Sample[*Conn]
+	idle    []idleConn // the idle connections in s.clients
+	// unidentified holds the idle connections within the limit whose client no request has identified.
+	unidentified []*Conn
 }
 
 type idleConn struct {

@@ -41,7 +41,8 @@ func (l *Listener) evictForSpare() {
 	}
 	order := s.evictionOrder(spares[:])
 	for _, c := range order {
-		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil { // already counted as evicted or refused
+		if c.displaced.Load() || c.refused.Load() && c.client.Load() != nil {
+			// The connection was already counted as evicted or refused.
 			_ = c.CloseNow()
 			return
 		}

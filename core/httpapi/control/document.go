@@ -31,7 +31,7 @@ type subscriptionDocument struct {
 	Holder         string           `json:"holder,omitempty"`
 	Backlog        *backlogDocument `json:"backlog,omitempty"`
 	Skipped        uint64           `json:"skipped_bytes,omitempty"`
-	Start          string           `json:"start,omitempty"` // only in the response to a creation
+	Start          string           `json:"start,omitempty"` // set only in a creation's response
 }
 
 // backlogDocument is the JSON form of a subscription.Work.

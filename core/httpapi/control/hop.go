@@ -52,7 +52,8 @@ func NewHop(leader func(home string) (node string, here bool),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			node, _ := r.In.Context().Value(leaderKey{}).(string)
 			r.SetURL(&url.URL{Scheme: "http", Host: node})
-			r.Out.Host = LocalAddress(r.In) // the receiving node builds callback URLs from Host (see Options.Proxied)
+			// The receiving node builds callback URLs from Host (see Options.Proxied).
+			r.Out.Host = LocalAddress(r.In)
 			inject(r.In.Context(), r.Out.Header)
 			// These headers make net/http retry a write after a broken connection, but nodes do not deduplicate by them.
 			r.Out.Header.Del("Idempotency-Key")

@@ -17,9 +17,11 @@ import (
 // Limits on the body of a callback, ack or release request from a subscription's worker. They bound the memory
 // that decoding needs.
 const (
-	maxAcks     = 20_000                  // acks plus attempts; twice the maximum number of streams in one notification to a worker
+	// maxAcks limits acks plus attempts. It is twice the maximum number of streams in one notification to a worker.
+	maxAcks     = 20_000
 	maxAckBytes = 2 * stream.MaxNameBytes // limit on an ack's decoded path and offset together
-	maxGap      = 1 << 20                 // most bytes of JSON to read before, between or after the acks
+	// maxGap is the most bytes of JSON to read before, between or after the acks.
+	maxGap = 1 << 20
 )
 
 // readReport parses the request in which a subscription's worker reports its progress: the bearer token and the JSON
@@ -112,7 +114,8 @@ func (d *reportDecoder) array(name string, item func() error) error {
 func (d *reportDecoder) ack() error {
 	var ack struct {
 		Stream string `json:"stream"`
-		Path   string `json:"path"` // alias of "stream", which the protocol's reference server also accepts
+		// Path is an alias of "stream", which the protocol's reference server also accepts.
+		Path   string `json:"path"`
 		Offset string `json:"offset"`
 		Closed bool   `json:"closed"`
 	}

@@ -23,7 +23,7 @@ type site struct {
 	t        *testing.T
 	streams  *subscriptiontest.Streams
 	metadata *subscriptiontest.Metadata
-	url      string // of the control root
+	url      string // URL of the control root
 }
 
 func newSite(t *testing.T, options control.Options) *site {

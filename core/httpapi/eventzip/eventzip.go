@@ -28,8 +28,9 @@ const (
 )
 
 const (
-	header     = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff" // RFC 1952, 2.3: DEFLATE, no name, no time
-	finalBlock = "\x03\x00"                                 // empty, with fixed codes
+	// header is the gzip header (RFC 1952, 2.3): DEFLATE, no name, no time.
+	header     = "\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff"
+	finalBlock = "\x03\x00" // empty, with fixed codes
 )
 
 // Compressor compresses the events of many responses. The zero value is ready. It is safe for concurrent use.
@@ -59,7 +60,8 @@ func (c *Compressor) compress(history, event []byte, hash uint32) *result {
 	r := &result{history: history, event: bytes.Clone(event)}
 	r.tail = r.event[max(0, len(event)-maxHistory):]
 	if len(event) > maxSmall {
-		r.blocks, r.tail = deflateLarge(event), bytes.Clone(r.tail) // an idle response must not keep the whole event
+		// An idle response must not keep the whole event.
+		r.blocks, r.tail = deflateLarge(event), bytes.Clone(r.tail)
 	} else {
 		r.blocks = c.deflateSmall(history, event)
 	}

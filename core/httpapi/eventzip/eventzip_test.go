@@ -33,7 +33,8 @@ func (c *client) receive(t *testing.T, zipped, want []byte) {
 		}
 	}
 	got := make([]byte, len(want))
-	for n := 0; n < len(got); { // unlike io.ReadFull, this sees an error that comes with the last bytes
+	// Unlike io.ReadFull, this sees an error that comes with the last bytes.
+	for n := 0; n < len(got); {
 		read, err := c.text.Read(got[n:])
 		if n += read; err != nil {
 			t.Fatalf("after %d of %d bytes: %v", n, len(want), err)
@@ -161,7 +162,8 @@ func TestEqualHashesDoNotMixResponses(t *testing.T) {
 	for _, input := range [][2]string{{"one two", "one two"}, {"two one", "one two"}, {"two one", "two two"}} {
 		history, event := []byte(input[0]), []byte(input[1])
 		r := c.compress(history, event, 7)
-		got, _ := io.ReadAll(flate.NewReaderDict(bytes.NewReader(r.blocks), history)) // there is no final block
+		// The error is expected, because there is no final block.
+		got, _ := io.ReadAll(flate.NewReaderDict(bytes.NewReader(r.blocks), history))
 		if !bytes.Equal(got, event) {
 			t.Errorf("after %q: got %q, want %q", history, got, event)
 		}

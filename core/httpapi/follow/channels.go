@@ -29,10 +29,10 @@ func (ln *listener) size() int { return len(ln.Key.Stream) + len(ln.Key.Channel)
 // channels serves the awareness channels of a List, on the List's goroutine. It opens them in the background.
 type channels struct {
 	list      *List
-	listeners []*listener // up to half of them may be done
+	listeners []*listener // up to half of the listeners may be done
 	open      int         // number of listeners that are not done
 
-	waiting []*listener // to be opened
+	waiting []*listener // listeners waiting to be opened
 	opening int
 	opened  chan opened
 	woken   *dirty.Set[*listener]

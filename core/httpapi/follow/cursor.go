@@ -30,8 +30,9 @@ const (
 
 // cursor holds a List's state for one stream: how far the client has got, and what the List is doing with the stream.
 type cursor struct {
-	Start           // where the next read begins; the inbox reads Start.Name concurrently
-	id       uint64 // the stream's Info.ID, to detect that it was recreated; 0 before the first read
+	Start // where the next read begins; the inbox reads Start.Name concurrently
+	// id is the stream's Info.ID, to detect that it was recreated; 0 before the first read.
+	id       uint64
 	present  uint64 // the Offset.Incarnation of newly appended bytes (Info.CurrentIncarnation)
 	encoding sse.Encoding
 	legacy   bool
@@ -71,8 +72,8 @@ func (c *cursor) isContiguous(e *stream.Event) bool {
 // part is what one SSE data event carries: some bytes of one stream, and that stream's status.
 type part struct {
 	data             []byte
-	pieces           *store.Page // if not nil, has the JSON messages instead of data
-	contentType      string      // only in the stream's first event
+	pieces           *store.Page // if not nil, holds the JSON messages instead of data
+	contentType      string      // set only in the stream's first event
 	upToDate, closed bool
 }
 
@@ -90,7 +91,8 @@ func (c *cursor) takeChange(e *stream.Event) part {
 	p := part{data: e.Data, upToDate: true, closed: e.Closed}
 	p.data = p.data[:len(p.data)-c.held(&p)]
 	if len(p.data) == 0 {
-		return p // keep c.From: at the end of a fork's inherited bytes, its incarnation is the source's, not e.ID
+		// Keep c.From: at the end of a fork's inherited bytes, its incarnation is the source's, not e.ID.
+		return p
 	}
 	c.From = stream.Offset{Position: e.From + uint64(len(p.data)), Incarnation: e.ID}
 	if c.legacy {

@@ -161,8 +161,8 @@ type Server struct {
 	early    *quota.Counter // early reads
 	further  *quota.Counter // pages in progress beyond each list's own
 	hot      *quota.Counter // hot reads beyond each list's first
-	slow     *quota.Counter // those of the above that slow lists have
-	catchUps *quota.Counter // beyond each list's first
+	slow     *quota.Counter // hot reads counted in hot that belong to slow lists
+	catchUps *quota.Counter // catch-up reads beyond each list's first
 }
 
 // New returns a Server with the given options.

@@ -18,7 +18,8 @@ type inbox struct {
 	mu      sync.Mutex
 	cursors []*cursor // sorted by name, which takes less memory than a map
 	mem     allowance
-	waiting int // bytes in in.changes; in.mem counts these, plus the changes taken but not yet released
+	// waiting is the number of bytes in in.changes; in.mem counts these, plus the changes taken but not yet released.
+	waiting int
 	changes []change
 	flagged []*cursor
 	gap     bool

@@ -15,9 +15,10 @@ import (
 
 // List sends one SSE client the data of a list of streams. The client chooses a start offset for each stream.
 type List struct {
-	server   *Server
-	client   *Client
-	cursors  []*cursor // one per stream, in request order; up to half may be of streams already dropped
+	server *Server
+	client *Client
+	// cursors has one cursor per stream, in request order. Up to half may belong to dropped streams.
+	cursors  []*cursor
 	refused  []refusal // unreadable streams, kept until their error events are sent
 	inbox    inbox
 	reads    reads
@@ -25,13 +26,14 @@ type List struct {
 	conn     *conn
 	changes  *feed.Follower
 
-	open    Size // of the streams that are still followed
+	open    Size // size of the streams that are still followed
 	untried int  // cursors whose first read has not ended
 	failed  []*cursor
 	retry   <-chan time.Time // nil while l.failed is empty
 
 	recheck chan struct{}
-	overdue atomic.Pointer[time.Timer] // ends the request if a pending Recheck is not handled in time
+	// overdue ends the request if a pending Recheck is not handled in time.
+	overdue atomic.Pointer[time.Timer]
 }
 
 // refusal records a stream of the list that the client was not allowed to read when the request began, and the error to
@@ -51,7 +53,8 @@ const refusalOverhead = 48
 // client.MayFollow refuses the whole request.
 func (s *Server) List(client *Client, starts []Start, channels ...ChannelStart) (*List, error) {
 	l := &List{server: s, client: client, recheck: make(chan struct{}, 1)}
-	problems := make(map[Problem]*Problem) // most refusals have equal problems, so they share one copy
+	// Most refusals have equal problems, so they share one copy.
+	problems := make(map[Problem]*Problem)
 	for _, start := range starts {
 		if l.admit(awareness.Key{Stream: start.Name}, problems) {
 			l.cursors = append(l.cursors, &cursor{Start: start})
@@ -65,7 +68,8 @@ func (s *Server) List(client *Client, starts []Start, channels ...ChannelStart) 
 		}
 	}
 	if len(l.refused) > 0 {
-		if err := client.MayFollow(); err != nil { // the credential itself is refused, so fail the request instead of each stream
+		if err := client.MayFollow(); err != nil {
+			// The credential itself is refused, so fail the request instead of each stream.
 			return nil, err
 		}
 	}
@@ -135,7 +139,8 @@ func (l *List) Run(ctx context.Context, refusalsSent func()) {
 		l.inbox.clear()
 	}()
 	l.changes.Await(ctx)
-	l.inbox.clear() // discard the changes so far; the reads that readAll schedules will see their data
+	// Discard the changes so far; the reads that readAll schedules will see their data.
+	l.inbox.clear()
 	l.readAll()
 	l.startReads(ctx)
 	l.startEarlyReads(ctx)
@@ -197,7 +202,8 @@ func (l *List) beginRead(c *cursor) bool {
 func (l *List) startEarlyReads(ctx context.Context) {
 	for n := 0; n < maxEarlyReads && len(l.reads.backlog) > 0 && ctx.Err() == nil; n++ {
 		c := l.reads.backlog[0]
-		if l.conn.MayRead(c.Name) != nil || !l.reads.startEarly(ctx, c) { // startReads deals with a refusal
+		if l.conn.MayRead(c.Name) != nil || !l.reads.startEarly(ctx, c) {
+			// startReads deals with a refusal.
 			return
 		}
 		c.phase, l.reads.backlog = reading, l.reads.backlog[1:]
@@ -258,7 +264,8 @@ func (l *List) mayRead(c *cursor) bool {
 	switch {
 	case err == nil:
 		return true
-	case l.conn.MayFollow() != nil: // the credential is refused: disconnect; the client gets the error on reconnecting
+	case l.conn.MayFollow() != nil:
+		// The credential is refused: disconnect; the client gets the error on reconnecting.
 		c.phase = queued
 		l.conn.end()
 	case c.phase == idle || !l.server.options.Explain(c.Name, err).Temporary:
@@ -355,7 +362,8 @@ func (l *List) takeResult(r *result) {
 	case c.phase == done:
 	case !r.page.AtTail:
 		l.reread(c, l.reads.backlogOf(c))
-	case c.lagging: // the tail that the read saw may be outdated, and the feed may never report the missed appends
+	case c.lagging:
+		// The tail that the read saw may be outdated, and the feed may never report the missed appends.
 		l.retryLater(c)
 	case c.again:
 		l.reread(c, &l.reads.changed)

@@ -47,7 +47,8 @@ func (s *Server) Prefix(ctx context.Context, client *Client, text string, attrib
 	p := &prefix{server: s, attributes: attributes, changed: changedNames{prefix: text, signal: make(chan struct{}, 1), mem: s.allowance(client)}}
 	ctx, p.conn = s.open(ctx, client)
 	defer p.conn.close()
-	p.conn.write("id:listing\n\n") // an EventSource sends this id back in Last-Event-ID, so its reconnects are recognizable
+	// An EventSource sends this id back in Last-Event-ID, so its reconnects are recognizable.
+	p.conn.write("id:listing\n\n")
 	p.conn.flush()
 
 	follower, keys := p.server.options.Feed.Follow(&p.changed), []feed.Key{feed.Prefix(text)}
@@ -83,7 +84,8 @@ func (p *prefix) catchUp(ctx context.Context) time.Duration {
 	defer p.changed.releaseTaken()
 	complete := true
 	if gap {
-		p.changed.releaseTaken() // a full listing replaces the queued names, so free their memory now
+		// A full listing replaces the queued names, so free their memory now.
+		p.changed.releaseTaken()
 		p.list(ctx)
 		p.conn.beginLifetime()
 	} else {
@@ -255,7 +257,8 @@ type state struct {
 	Next        string `json:"next_offset"`
 	Size        uint64 `json:"size"`
 	Created     int64  `json:"created_at_ms"`
-	Written     int64  `json:"last_write_at_ms,omitempty"` // absent if a node of release 0.3 answered the look-up
+	// Written is absent if a node of release 0.3 answered the look-up.
+	Written int64 `json:"last_write_at_ms,omitempty"`
 
 	Attributes json.RawMessage `json:"attrs,omitempty"`
 }
@@ -266,7 +269,8 @@ func (p *prefix) send(ctx context.Context, name stream.Name, info *stream.Info) 
 	switch err := p.conn.MayRead(name); {
 	case ctx.Err() != nil:
 	case err != nil && (p.server.options.Explain(name, err).Temporary || p.conn.MayFollow() != nil):
-		p.conn.end() // if the stream were just left out, the client would conclude that it was deleted
+		// If the stream were just left out, the client would conclude that it was deleted.
+		p.conn.end()
 	case err != nil:
 	case info == nil:
 		p.conn.event("deleted", map[string]string{"stream_id": name.Path()})
@@ -298,16 +302,18 @@ type changedNames struct {
 	prefix string
 	signal chan struct{}
 
-	mu      sync.Mutex
-	mem     allowance
-	waiting int // bytes charged for c.names; c.mem holds these, plus those of names taken but not yet released
+	mu  sync.Mutex
+	mem allowance
+	// waiting is the number of bytes charged for c.names; c.mem holds these, plus those of names taken but not yet released.
+	waiting int
 	names   map[stream.Name]struct{}
 	gap     bool
 }
 
 // Changed implements feed.Consumer.
 func (c *changedNames) Changed(e *feed.Change) {
-	if !strings.HasPrefix(string(e.Name), c.prefix) || strings.ContainsRune(string(e.Name), 0) { // only internal streams have a NUL in their names
+	if !strings.HasPrefix(string(e.Name), c.prefix) || strings.ContainsRune(string(e.Name), 0) {
+		// Only internal streams have a NUL in their names.
 		return
 	}
 	c.mu.Lock()

@@ -43,14 +43,15 @@ type reads struct {
 	// The channels have no buffer, so that a read can drop its page until the list takes it.
 	ready   *atomic.Int64 // reads that have ended and are not finished
 	results chan result
-	early   chan result // results of early reads, which a new change must not queue behind; nil while none runs
+	// early carries the results of early reads, which a new change must not queue behind; nil while none runs.
+	early chan result
 
 	changed, backlog []*cursor
 	cold             []*cursor // streams with a backlog that hot reads need not try
 	backlogFirst     bool
 	coldFirst        bool
 	hotBacklogFirst  bool // backlogFirst for hot reads
-	running          int  // without early and hot reads
+	running          int  // reads in progress, excluding early and hot reads
 	runningHot       int
 	runningEarly     int
 	catchUps         int
@@ -67,17 +68,18 @@ type reads struct {
 	// serves both queues in turn. The second serves only streams that have just changed, so that
 	// they do not wait for a slow read of a backlog.
 	ownFirst, ownSecond bool
-	ownHot              bool // likewise, one hot read needs no room in Server.hot
+	ownHot              bool // the one hot read that needs no room in Server.hot is in use
 }
 
 type result struct {
-	cursor   *cursor
-	page     *store.Page // only its metadata is valid and its bytes are in data, unless inPieces is set
+	cursor *cursor
+	// Unless inPieces is set, only the metadata of page is valid, and its bytes are in data.
+	page     *store.Page
 	data     []byte
 	release  func()
 	pages    *store.CatchUp // may be nil
 	early    bool
-	hot      bool          // it comes from a hot read
+	hot      bool          // the result comes from a hot read
 	cold     bool          // the read met cold bytes
 	large    chan struct{} // reads.largeHot or reads.largeCold, if it has an element there
 	inPieces bool          // page is at its first piece, and is not released yet

@@ -35,9 +35,9 @@ type shares struct {
 // share is the room of one read.
 type share struct {
 	limit  *quota.Counter
-	ctx    context.Context // of the read; ends if it must drop its page
+	ctx    context.Context // the read's context; canceled if the read must drop its page
 	giveUp context.CancelFunc
-	slow   bool // it counts in Server.slow; guarded by shares.mu
+	slow   bool // the read counts in Server.slow; guarded by shares.mu
 }
 
 // take returns room for a read in limit, or nil if there is none.

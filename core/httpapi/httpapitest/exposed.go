@@ -22,7 +22,8 @@ func CheckExposed(header http.Header) error {
 	for i, name := range exposed {
 		exposed[i] = http.CanonicalHeaderKey(name)
 	}
-	exposed = append(exposed, "Cache-Control", "Content-Length", "Content-Type", // browsers always expose these
+	// Browsers always expose the first three.
+	exposed = append(exposed, "Cache-Control", "Content-Length", "Content-Type",
 		"Connection", "Content-Security-Policy", "Cross-Origin-Resource-Policy", "Referrer-Policy", "Warning",
 		"X-Accel-Buffering", "X-Content-Type-Options")
 	for name := range header {

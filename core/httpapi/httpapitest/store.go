@@ -18,7 +18,7 @@ import (
 // may be called concurrently, but its fields must not be changed while it is in use.
 type Store struct {
 	Hub  *feed.Hub
-	Feed *feed.Feed // for requests that follow many streams
+	Feed *feed.Feed // serves requests that follow many streams
 	Now  func() time.Time
 	// Before, when set, is called before each operation ("create", "append", "change", "delete", "head", "read",
 	// "fetch") without the lock. If it returns an error, the operation fails with that error.

@@ -22,7 +22,7 @@ type conn struct {
 
 	// Only the loop changes these fields.
 	state    state
-	key      uint32 // in loop.polled; 0 if the connection is not polled
+	key      uint32 // key in loop.polled; 0 if the connection is not polled
 	readable bool   // the socket may have input
 	more     bool   // see socket.Event.More
 	timer    *time.Timer
@@ -30,7 +30,9 @@ type conn struct {
 	pipeline pipeline
 
 	// While the connection is offloaded, these fields belong to the goroutine that has it.
-	deadline time.Time // for the next request, or the remainder of a partial one; zero while not waiting
+
+	// deadline applies to the next request, or the remainder of a partial one. It is zero while not waiting.
+	deadline time.Time
 	input    input
 	output   output
 	private  *exchange // kept for the next request, or nil; see exchange.private
@@ -44,7 +46,7 @@ type conn struct {
 type state uint8
 
 const (
-	waiting   state = iota // for input
+	waiting   state = iota // waiting for input
 	submitted              // appends are in progress
 	offloaded              // a goroutine serves a request, or makes a read or write that may block
 	ended                  // closed, or passed to net/http
@@ -60,7 +62,8 @@ func newConn(l *loop, tracked trackedConn) *conn {
 	c.output.open(tracked)
 	c.input.open(tracked, c.output.conn.Direct(), l)
 	c.ctx, c.cancel = context.WithCancel(c.server.ctx)
-	c.ctx = context.WithValue(c.ctx, http.LocalAddrContextKey, tracked.LocalAddr()) // as net/http does
+	// Provide the local address, as net/http does.
+	c.ctx = context.WithValue(c.ctx, http.LocalAddrContextKey, tracked.LocalAddr())
 	c.ctx = conns.Context(writev.Context(c.ctx, c.output.conn), tracked)
 	return c
 }
@@ -116,7 +119,8 @@ func (c *conn) advance() {
 	if len(c.input.bytes()) == 0 {
 		c.net.MarkIdle(c.loop.now)
 	}
-	if c.readable && c.input.canGrow() && len(c.input.bytes()) < maxHead+maxBody { // that many bytes already hold a whole request
+	// maxHead+maxBody bytes already hold a whole request.
+	if c.readable && c.input.canGrow() && len(c.input.bytes()) < maxHead+maxBody {
 		c.readable = !c.input.tryRead() || c.more
 	}
 	c.input.skipLineEnds()
@@ -170,7 +174,8 @@ func (c *conn) await(limit time.Duration) {
 	case c.timer == nil:
 		c.timerDue = deadline
 		c.timer = time.AfterFunc(deadline.Sub(c.loop.now), func() { c.loop.post(message{kind: expired, conn: c}) })
-	case c.timerDue.IsZero() || c.timerDue.After(deadline): // letting a timer fire early is cheaper than resetting it
+	case c.timerDue.IsZero() || c.timerDue.After(deadline):
+		// Letting a timer fire early is cheaper than resetting it.
 		c.timerDue = deadline
 		c.timer.Reset(deadline.Sub(c.loop.now))
 	}

@@ -88,7 +88,8 @@ func (in *input) canGrow() bool {
 func (in *input) grow() []byte {
 	if in.block == nil {
 		size := blockSize
-		if in.raw != nil && in.loop.largeBlocks.Load() < maxLargeBlocks && in.loop.server.listener.MayReadAhead() { // without a socket, the block is held while idle
+		// Without a socket, the block is held while idle.
+		if in.raw != nil && in.loop.largeBlocks.Load() < maxLargeBlocks && in.loop.server.listener.MayReadAhead() {
 			in.loop.largeBlocks.Add(1)
 			size = largeBlockSize
 		}

@@ -27,7 +27,7 @@ type loop struct {
 
 	largeBlocks atomic.Int32 // held by its connections; see input.grow
 	pipelined   int          // requests in progress that follow another one on their connection
-	exchanges   sync.Pool    // of *exchange
+	exchanges   sync.Pool    // pool of *exchange
 }
 
 func newLoop(s *Server) *loop {
@@ -89,7 +89,8 @@ func (l *loop) submit() {
 
 // deliver passes messages to their connections. It returns false if the loop must stop.
 func (l *loop) deliver(messages []message) bool {
-	for _, m := range messages { // mark all completions first, so that a connection's responses share one write
+	// Mark all completions first, so that a connection's responses share one write.
+	for _, m := range messages {
 		if m.kind == completed {
 			m.exchange.completed = true
 		}

@@ -317,7 +317,8 @@ func TestCompletionsAndInputWakeTheLoop(t *testing.T) {
 		for i := range 3 {
 			c := b.dial()
 			clients.Go(func() {
-				for range 300 << i { // the last client ends alone, with no other input to wake the loop
+				// The last client ends alone, with no other input to wake the loop.
+				for range 300 << i {
 					c.send(echoing("/s", "a"))
 					c.expectEchoes("/s", "a")
 				}

@@ -19,8 +19,8 @@ type ioMode string
 
 const (
 	withPoller    ioMode = "poller"
-	withoutPoller ioMode = "no poller" // as on macOS
-	withoutSocket ioMode = "no socket" // as in the simulation
+	withoutPoller ioMode = "no poller" // the mode used on macOS
+	withoutSocket ioMode = "no socket" // the mode used in the simulation
 )
 
 func ioModes() []ioMode { return []ioMode{withPoller, withoutPoller, withoutSocket} }

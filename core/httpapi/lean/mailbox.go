@@ -12,7 +12,7 @@ import (
 type message struct {
 	kind     messageKind
 	conn     *conn
-	exchange *exchange // for completed
+	exchange *exchange // set if kind is completed
 }
 
 type messageKind uint8

@@ -12,7 +12,8 @@ import (
 
 // Limits on the requests that this package serves itself. A request that exceeds any of them goes to net/http.
 const (
-	maxHead   = 8 << 10 // bytes of request line and header fields; net/http accepts as many at the lowest --max-header-bytes
+	// maxHead limits the bytes of request line and header fields; net/http accepts as many at the lowest --max-header-bytes.
+	maxHead   = 8 << 10
 	maxFields = 64
 	maxBody   = 64 << 10
 )
@@ -28,7 +29,7 @@ var (
 
 // target is a parsed request line. The other fields are substrings of line, so they need no allocation.
 type target struct {
-	line   string // without the trailing CRLF
+	line   string // request line without the trailing CRLF
 	method string
 	uri    string
 	path   string
@@ -86,11 +87,11 @@ const (
 // field is a parsed header line. name and value are substrings of line, so they need no allocation. The exception is a
 // name that had to be converted to canonical form.
 type field struct {
-	line    string // without the trailing CRLF
+	line    string // header line without the trailing CRLF
 	name    string // canonical
 	value   [1]string
 	purpose purpose
-	length  int // of the body, from Content-Length
+	length  int // body length, from Content-Length
 }
 
 // parseField parses a header line. It returns false if the line is malformed or needs net/http. Examples of the latter

@@ -2,8 +2,8 @@ package lean
 
 // Limits on the requests that are in progress at the same time. Further ones wait in their connection's input.
 const (
-	maxPipeline  = 128  // for each connection
-	maxPipelined = 4096 // for each loop, not counting the first of each connection
+	maxPipeline  = 128  // limit per connection
+	maxPipelined = 4096 // limit per loop, not counting each connection's first request
 )
 
 // pipeline holds the requests of a connection that its loop's handler has prepared, in order.

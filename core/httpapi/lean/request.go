@@ -16,7 +16,8 @@ type request struct {
 	header  http.Header
 	url     url.URL
 	target  target
-	fields  []field // parsed header lines of this request, then any further lines of earlier, longer requests
+	// fields holds the parsed header lines of this request, then any further lines of earlier, longer requests.
+	fields []field
 }
 
 // start sets the context and the remote address of the requests that are parsed from now on.

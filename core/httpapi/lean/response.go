@@ -25,8 +25,9 @@ type response struct {
 	noBody bool  // the request was a HEAD
 	upload *body // the request's body; nil on the loop, where it has arrived in full
 
-	queued   bool // written on the loop, so writes are queued in conn.output
-	followed bool // a later request of the connection has already been submitted, and needs its response too
+	queued bool // written on the loop, so writes are queued in conn.output
+	// followed is set if a later request of the connection has already been submitted, and needs its response too.
+	followed bool
 
 	status   int    // 0 before WriteHeader
 	head     []byte // the status line and headers encoded so far
@@ -136,7 +137,8 @@ func (w *response) finish() bool {
 		w.write([]byte(lastChunk))
 	}
 	if w.declared > w.written && !w.noBody && allowsBody(w.status) {
-		w.closeAfter = true // the body is shorter than declared, so the client would wait for the rest
+		// The body is shorter than declared, so the client would wait for the rest.
+		w.closeAfter = true
 	}
 	return w.err == nil && !w.closeAfter
 }

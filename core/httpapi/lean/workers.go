@@ -38,7 +38,8 @@ func work(x *exchange) {
 	}
 	x.release()
 	c.loop.put(message{kind: returned, conn: c})
-	if !idle || c.needsWake.Load() { // check after put: if the loop sets the flag later, it is awake and finds the message
+	// Check after put: if the loop sets the flag later, it is awake and finds the message.
+	if !idle || c.needsWake.Load() {
 		c.loop.notify()
 	}
 }

@@ -105,7 +105,7 @@ func Dropped() Limits { return Limits{Step: 1 << 30, Wait: 10 * time.Second, Tot
 // body has not started.
 type Deadline struct {
 	limits Limits
-	final  time.Time // for the whole body
+	final  time.Time // deadline for the whole body
 	next   time.Time
 	needed int // bytes that must still arrive before the deadline next can be extended
 }
@@ -159,7 +159,8 @@ func (p *Pacer) Handler(h http.Handler) http.Handler {
 			return
 		}
 		b := p.newBody(w, r)
-		paced := r.WithContext(r.Context()) // a copy, because net/http still needs the original r.Body
+		// Make a copy, because net/http still needs the original r.Body.
+		paced := r.WithContext(r.Context())
 		paced.Body = b
 		if r.ProtoMajor > 1 {
 			h.ServeHTTP(w, paced)
@@ -169,7 +170,8 @@ func (p *Pacer) Handler(h http.Handler) http.Handler {
 		b.skippable = r.ContentLength > 0 && r.ContentLength <= maxSkipped && r.Header["Expect"] == nil
 		if !b.skippable {
 			b.closeUnread[0] = "close"
-			w.Header()["Connection"] = b.closeUnread[:] // removed again once the body has been read completely
+			// The header is removed again once the body has been read completely.
+			w.Header()["Connection"] = b.closeUnread[:]
 		}
 		h.ServeHTTP(w, paced)
 		b.drop(w, r)
@@ -214,14 +216,16 @@ type body struct {
 	pacer    *Pacer
 	request  *http.Request
 	conn     *http.ResponseController
-	header   http.Header // of the response
+	header   http.Header // response header
 	deadline Deadline
 
-	closeUnread [1]string // backs the Connection header that Pacer.Handler sets; its address distinguishes it from a handler's own
-	left        int64     // bytes still to arrive; negative if unknown
-	begun       bool      // Read was called
+	// closeUnread backs the Connection header that Pacer.Handler sets; its address distinguishes it from a handler's own.
+	closeUnread [1]string
+	left        int64 // bytes still to arrive; negative if unknown
+	begun       bool  // Read was called
 
-	skippable bool // over HTTP/1, the connection stays open even if the handler does not read the body
+	// skippable means that, over HTTP/1, the connection stays open even if the handler does not read the body.
+	skippable bool
 
 	mu        sync.Mutex
 	ended     bool // complete or failed

@@ -126,10 +126,11 @@ type Public struct {
 	// (package lean).
 	Server *http.Server
 
-	ports    Ports
-	options  PublicOptions
-	pacer    *pace.Pacer
-	front    *lean.Server                   // the fast path; nil with TLS, or if PublicOptions.Lean is false
+	ports   Ports
+	options PublicOptions
+	pacer   *pace.Pacer
+	// front is the fast path; nil with TLS, or if PublicOptions.Lean is false.
+	front    *lean.Server
 	listener atomic.Pointer[conns.Listener] // nil until Open
 }
 

@@ -22,7 +22,8 @@ func TestErrorsGetTheirStatusCodeAndHeaders(t *testing.T) {
 		{&access.Unauthenticated{Challenge: `Bearer realm="a"`}, `401 unauthenticated [Bearer realm="a"] []`},
 		{fmt.Errorf("%w: no keys", access.ErrUnverifiable), "503 issuer-unavailable [] [5]"},
 		{&access.Throttled{After: 3 * time.Second}, "429 too-many-requests [] [3]"},
-		{errors.Join(io.EOF, secret), "401 secret-needed [Bearer] []"}, // the order of the table decides
+		// The order of the table decides.
+		{errors.Join(io.EOF, secret), "401 secret-needed [Bearer] []"},
 		{io.EOF, "429 limit [] []"},
 		{unknown, "503 unavailable [] [1]"},
 	} {

@@ -7,7 +7,8 @@ import (
 
 // forwarded holds the values that proxies report about a request. Fields that they did not report are empty.
 type forwarded struct {
-	addresses []string // the client's address, followed by those of the proxies that relayed the request
+	// addresses holds the client's address, followed by those of the proxies that relayed the request.
+	addresses []string
 	scheme    string
 	host      string
 }

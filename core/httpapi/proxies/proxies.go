@@ -95,7 +95,8 @@ func (t Trusted) original(r *http.Request) *http.Request {
 	from := parseForwarded(r.Header)
 	original := r.WithContext(r.Context())
 	if client := t.client(from.addresses); client.IsValid() {
-		original.RemoteAddr = net.JoinHostPort(client.String(), "0") // proxies do not report the port
+		// Proxies do not report the port.
+		original.RemoteAddr = net.JoinHostPort(client.String(), "0")
 	}
 	if from.scheme == "http" || from.scheme == "https" {
 		target := *r.URL

@@ -80,7 +80,8 @@ func (b *Burst) Send(w io.Writer, pieces [][]byte, blocks []*ring.Block) error {
 		return err
 	}
 	sent, err := b.write(parts, blocks)
-	if err == nil || errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(deadline) { // done, or aborted
+	if err == nil || errors.Is(err, os.ErrDeadlineExceeded) && time.Now().Before(deadline) {
+		// The write has completed or was aborted.
 		return err
 	}
 	if err := b.End(); err != nil {

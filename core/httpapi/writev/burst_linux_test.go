@@ -87,7 +87,8 @@ func TestAbortedBurstDiscardsItsBoundedQueue(t *testing.T) {
 	if err := b.Send(c, parts, blocks); !errors.Is(err, io.EOF) {
 		t.Errorf("Send: %v", err)
 	}
-	if n := b.queue.Len(); n == 0 || n > BurstWindow+usualWindow { // the last packet may exceed the limit
+	// The last packet may exceed the limit.
+	if n := b.queue.Len(); n == 0 || n > BurstWindow+usualWindow {
 		t.Errorf("%d bytes are queued", n)
 	}
 	b.Close()

@@ -39,11 +39,13 @@ func (l listener) Accept() (net.Conn, error) {
 // Conn is a connection that can buffer writes. One goroutine at a time may write.
 type Conn struct {
 	net.Conn
-	direct    syscall.RawConn // for unbuffered writes; nil without a socket
+	direct    syscall.RawConn // used for unbuffered writes; nil without a socket
 	buffering bool
-	piece     []byte // the slice that Send is passing to net/http; it does not change until Send returns
-	buffered  net.Buffers
-	partial   bool // the client may have received only part of a unit, such as an SSE event (see WriteWhole)
+	// piece is the slice that Send is passing to net/http; it does not change until Send returns.
+	piece    []byte
+	buffered net.Buffers
+	// partial means that the client may have received only part of a unit, such as an SSE event (see WriteWhole).
+	partial bool
 }
 
 // New returns a Conn that writes to c.

@@ -43,7 +43,7 @@ func (a *application) begin(settings string, start, step, finish func()) {
 // the stream and in its forks.
 type agent struct {
 	application
-	ends  []string // of each append
+	ends  []string // end offset of each append
 	sizes []int    // the messages of each append
 	forks int
 }

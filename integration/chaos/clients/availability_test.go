@@ -27,7 +27,7 @@ func TestAHindranceExcusesOnlyItsOwnRequests(t *testing.T) {
 		fields         []wire.Field
 		refusal        refuser
 		hindrance      Hindrance
-		lasts          time.Duration // from the request on
+		lasts          time.Duration // duration of the hindrance, from the request on
 		report         string        // a part of it; "" if the failure is excused
 	}{
 		{"PUT", "s", fork, other, SlowReads, time.Second, ""},

@@ -23,7 +23,7 @@ type awarenessClient struct {
 
 	mu   sync.Mutex
 	sent int
-	got  map[int]bool // on the current connection
+	got  map[int]bool // messages received on the current connection
 }
 
 const (

@@ -47,7 +47,8 @@ func (b *brancher) fork(context.Context) {
 		switch reply.Status {
 		case http.StatusCreated, http.StatusOK:
 			b.inspect(fork, at)
-		case http.StatusNotFound, http.StatusConflict, http.StatusGone, http.StatusBadRequest: // deleted, trimmed or created again
+		case http.StatusNotFound, http.StatusConflict, http.StatusGone, http.StatusBadRequest:
+			// The source was deleted, trimmed or recreated.
 		default:
 			return errAnswer
 		}

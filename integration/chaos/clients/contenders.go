@@ -13,7 +13,7 @@ import (
 // arena is one or two streams on which all contenders work at once, so that other operations fall
 // inside each request. The seed chooses the operations and their frequencies.
 type arena struct {
-	ttl      time.Duration // of its streams; 0 if they are deleted and created again instead
+	ttl      time.Duration // stream TTL; 0 if streams are deleted and recreated instead
 	think    time.Duration // the mean pause of a contender
 	visit    int           // operations on a stream before it is left idle
 	idleTime time.Duration // the least time between two visits of a stream
@@ -32,8 +32,9 @@ type contested struct {
 	ops, open int  // open counts the writes of unknown outcome
 	backdated int  // reads that count as invoked edgeLag earlier
 
-	idleSince time.Time // when it became idle
-	renewal   time.Time // if it has a TTL: until then it gets only HEAD requests, which do not renew it
+	idleSince time.Time // when the stream became idle
+	// renewal is the time until which a stream with a TTL gets only HEAD requests, which do not renew it.
+	renewal time.Time
 }
 
 const (
@@ -132,8 +133,8 @@ func (a *arena) note(s *contested, o *linear.Op) {
 type contender struct {
 	baseClient
 	arena    *arena
-	producer int                  // its number in the history
-	next     map[string]int       // its next sequence number in each stream
+	producer int                  // producer number in the history
+	next     map[string]int       // next sequence number in each stream
 	pending  map[string]linear.Op // the append that has this number, if it was not answered
 }
 

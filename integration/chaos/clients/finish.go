@@ -105,7 +105,8 @@ func (c *Workload) readFinals(ctx context.Context) error {
 }
 
 func (c *Workload) askNodes(ctx context.Context, streams []string) ([]linear.Final, error) {
-	const lanes = 8 // for each node; one would take minutes with small pages and a slow network
+	// lanes is the concurrency per node. One lane would take minutes with small pages and a slow network.
+	const lanes = 8
 	parts := slices.Collect(slices.Chunk(streams, len(streams)/lanes+1))
 	answers := make([][]linear.Final, len(c.world.nodes)*len(parts))
 	var all errgroup.Group

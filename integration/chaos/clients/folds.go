@@ -16,7 +16,7 @@ type foldClient struct {
 	script
 	bucket     string
 	configured bool
-	rows       table // after all queued requests
+	rows       table // expected rows after all queued requests
 	seq        int
 	forks      int
 }

@@ -21,7 +21,7 @@ type historyLog struct {
 	violations []string
 	done       map[string]int        // successes by kind of operation
 	healthy    time.Time             // when the last fault ended; zero while one may be active
-	hindered   [hindrances]time.Time // until when each applies
+	hindered   [hindrances]time.Time // when each hindrance ends
 }
 
 // count records a success of each kind.

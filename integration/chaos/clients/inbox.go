@@ -17,7 +17,7 @@ import (
 type inbox struct {
 	script
 	written [listedStreams]int // messages
-	states  map[string]string  // of the streams with the prefix, as in stateOf
+	states  map[string]string  // states of the streams with the prefix, as in stateOf
 
 	mu      sync.Mutex
 	offsets [listedStreams]string
@@ -51,7 +51,8 @@ func (in *inbox) choose(context.Context) {
 	n := in.random.IntN(listedStreams)
 	in.written[n]++
 	stored := func(reply wire.Reply) error {
-		if reply.Status == http.StatusNoContent { // the server may repeat the append itself, and then reports a duplicate
+		if reply.Status == http.StatusNoContent {
+			// The server may repeat the append itself, and then reports a duplicate.
 			return nil
 		}
 		return in.expect("", http.StatusOK)(reply)

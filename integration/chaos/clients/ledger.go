@@ -13,7 +13,7 @@ type ledger []acknowledgement
 
 type acknowledgement struct {
 	received bool
-	offset   string // after the append; empty if it was only acknowledged as a duplicate
+	offset   string // the append's end; empty if it was only acknowledged as a duplicate
 	refused  bool   // definitely not stored
 }
 

@@ -18,7 +18,7 @@ type tailer struct {
 	offset string
 	tail   linear.Tail
 
-	position atomic.Int64 // of offset
+	position atomic.Int64 // byte position of offset
 }
 
 // maxConnectionTime limits a tailer's time on one connection during faults, because a partitioned node leaves it silent.
@@ -166,7 +166,8 @@ func (w *watcher) step(ctx context.Context) {
 		w.created = present(o)
 		return
 	}
-	live, hangUp := context.WithTimeout(ctx, recovery+10*time.Second) // the server ends a live read after a minute
+	// The server ends a live read after a minute.
+	live, hangUp := context.WithTimeout(ctx, recovery+10*time.Second)
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer hangUp()

@@ -15,14 +15,14 @@ import (
 type mark struct {
 	stream, offset string
 	position       int64
-	at             time.Duration // of the acknowledgement
+	at             time.Duration // time of the acknowledgement
 }
 
 // marks indexes the acknowledged appends of streams that are never deleted. It is safe for concurrent use.
 type marks struct {
 	mu      sync.Mutex
 	streams []string
-	of      map[string][]mark // by position
+	of      map[string][]mark // each stream's marks, sorted by position
 }
 
 func byPosition(m mark, position int64) int { return cmp.Compare(m.position, position) }

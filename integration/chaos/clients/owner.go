@@ -19,7 +19,7 @@ type Owned struct {
 	Last    *Write
 	Pending bool // Last has no answer yet
 
-	offset  string // of the end of the last acknowledged write
+	offset  string // end offset of the last acknowledged write
 	forked  bool   // a fork may keep the name in use after a deletion
 	retried bool   // an earlier attempt of a request may still be in progress
 }

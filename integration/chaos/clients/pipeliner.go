@@ -33,7 +33,8 @@ func newPipeliner(p baseClient, producer bool) *pipeliner {
 }
 
 func (c *pipeliner) choose(context.Context) {
-	for range 2 { // the first may find the stream evicted from the cache, and then its appends are committed one by one
+	// The first pipeline may find the stream evicted from the cache, and then its appends are committed one by one.
+	for range 2 {
 		c.queue = append(c.queue, task{"pipeline to " + c.stream, c.send, c.accept})
 	}
 	if c.chance(8) {

@@ -18,7 +18,7 @@ type quotaClient struct {
 	buckets int // names used so far
 	bucket  string
 	usage   usage
-	content []byte // of its stream 0
+	content []byte // content of the client's stream 0
 	// lateWrites is set if a request for this bucket had no answer. It may still take effect.
 	lateWrites bool
 	// reused is when the bucket took the name of a purged one, or zero. Quotas notice deletions late.
@@ -102,7 +102,8 @@ func (a *quotaClient) charge(quota string, used *int, amount, limit int) check {
 		switch {
 		case reply.Status == http.StatusTooManyRequests && (full || lagging):
 			a.world.notes.count(kindQuota)
-			if a.repeated { // an earlier attempt may still be stored, so the usage is not known any more
+			if a.repeated {
+				// An earlier attempt may still be stored, so the usage is not known any more.
 				a.purge()
 			}
 			return nil

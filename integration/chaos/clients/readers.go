@@ -20,7 +20,8 @@ func (r *reader) step(ctx context.Context) {
 	all := paths(stream)
 	path := all[r.random.IntN(len(all))]
 	switch choice := r.random.IntN(5); {
-	case choice == 4 && !strings.HasPrefix(stream, "mayfly/"): // a listing omits a stream before its expiry is committed
+	case choice == 4 && !strings.HasPrefix(stream, "mayfly/"):
+		// A listing omits a stream before its expiry is committed.
 		r.list(ctx, stream, path)
 	case choice == 0:
 		r.ask(ctx, &linear.Op{Stream: stream, Kind: linear.Read}, fromStart(path))

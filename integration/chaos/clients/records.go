@@ -133,7 +133,8 @@ func (r *recordClient) bootstrapOf(stream, kind string, snapshots ...int) {
 
 // partsOf returns the parts of a multipart reply, or nil if it is malformed.
 func partsOf(reply wire.Reply) (parts []string) {
-	_, params, _ := mime.ParseMediaType(reply.Header.Get("Content-Type")) // NextPart fails without a boundary
+	// NextPart fails without a boundary.
+	_, params, _ := mime.ParseMediaType(reply.Header.Get("Content-Type"))
 	reader := multipart.NewReader(strings.NewReader(string(reply.Body)), params["boundary"])
 	for {
 		part, err := reader.NextPart()

@@ -17,7 +17,7 @@ type sequencer struct {
 	records int
 	names   int       // used so far
 	dated   string    // the stream that has an expiry time; "" if there is none
-	expires time.Time // of that stream
+	expires time.Time // expiry time of the dated stream
 }
 
 const sequencedStream = "sequenced"

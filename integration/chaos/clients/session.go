@@ -116,7 +116,7 @@ type Client struct {
 	id    int
 	notes *historyLog
 	node  func() *wire.Client
-	seq   int            // of the last token
+	seq   int            // sequence number of the last token
 	next  map[string]int // the producer's next number in each stream
 }
 
@@ -174,7 +174,8 @@ func (c *Client) do(ctx context.Context, o *linear.Op, send request) (wire.Reply
 	o.Client, o.Invoked = c.id, c.notes.now()
 	reply, err := send(ctx, node)
 	c.notes.complete(o, reply, err)
-	if o.Outcome == linear.Exists { // a deleted stream keeps its name while it has forks, which the model does not know
+	if o.Outcome == linear.Exists {
+		// A deleted stream keeps its name while it has forks, which the model does not know.
 		o.Outcome = linear.Refused
 	}
 	c.notes.add(*o)

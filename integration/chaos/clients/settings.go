@@ -32,10 +32,10 @@ const (
 // log. Each stream must have the TTL that the settings demanded, and the settings must justify each trim.
 type settingsClient struct {
 	application
-	names  int // of streams and buckets, and TTLs
+	names  int // counter for stream names, bucket names and TTLs
 	opened time.Time
 
-	versions  []settingsVersion // of the bucket, oldest first
+	versions  []settingsVersion // versions of the bucket's settings, oldest first
 	log       []byte
 	justified int // the position up to which the log may be trimmed
 }
@@ -44,7 +44,8 @@ type settingsClient struct {
 type settingsVersion struct {
 	ttl, keep int
 	ended     time.Time // when the next change was acknowledged; zero until then
-	late      bool      // an attempt to set them had no answer, so it may still take effect at any time
+	// late means that an attempt to set this version got no response, so it may still take effect at any time.
+	late bool
 }
 
 // inForce reports whether the settings may have been the bucket's at some time from t on.

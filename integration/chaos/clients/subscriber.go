@@ -22,7 +22,7 @@ type subscriber struct {
 	webhook string // "" for pull-wake
 	streams []string
 
-	wakeOffset string // in the wake stream
+	wakeOffset string // read offset in the wake stream
 	previous   *lease // the last one that was claimed
 
 	mu       sync.Mutex // the webhook's endpoint runs concurrently with the steps
@@ -33,7 +33,7 @@ type subscriber struct {
 
 // cursor has positions in one stream.
 type cursor struct {
-	tail      int64 // after the last acknowledged append
+	tail      int64 // position after the last acknowledged append
 	delivered int64 // the largest tail in a wake
 	offered   int64 // the largest position that the client tried to acknowledge
 	acked     int64 // the largest one that the server confirmed

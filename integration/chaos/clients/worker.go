@@ -50,7 +50,7 @@ type baseClient struct {
 	idle   int // the client is this many times less active than others
 
 	only  int  // the node that gets all its requests; 0 for any
-	heavy bool // it may write faster than a healthy cluster accepts
+	heavy bool // the worker may write faster than a healthy cluster accepts
 }
 
 // request is one HTTP request to one node.
@@ -74,7 +74,8 @@ func (p *baseClient) try(ctx context.Context, node int, o *linear.Op, send reque
 	o.Client, o.Node, o.Invoked = p.id, node, p.world.notes.now()
 	reply, err := p.call(ctx, node, string(o.Kind)+" "+o.Stream, send)
 	p.world.notes.complete(o, reply, err)
-	if p.world.tips != nil && o.Outcome == linear.Exists && !o.OnBucket() { // a deleted stream keeps its name while the brancher copies it
+	if p.world.tips != nil && o.Outcome == linear.Exists && !o.OnBucket() {
+		// A deleted stream keeps its name while the brancher copies it.
 		o.Outcome = linear.Refused
 	}
 	p.world.noteOutcome(o)

@@ -32,7 +32,7 @@ var errNotCreated = errors.New("the streams could not be made")
 // Options configure a Workload.
 type Options struct {
 	Seed  uint64
-	Nodes []*wire.Client // of nodes and edges
+	Nodes []*wire.Client // clients of nodes and edges
 	Skew  time.Duration  // the largest difference between the clocks of two nodes
 	// Quiet is the mean pause of a client between two steps, except during a Burst. The seed then
 	// also chooses which clients are less active. With 0, all clients work at full speed.

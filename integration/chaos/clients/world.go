@@ -18,8 +18,8 @@ const (
 	lastingStreams = 3
 	rebornStreams  = 2
 	pairs          = 2
-	documents      = 2  // of snapshots, and as many of attributes
-	maxForks       = 32 // of one worker
+	documents      = 2  // number of snapshot documents, and of attribute documents
+	maxForks       = 32 // limit per worker
 	rebornUses     = 200
 	rebornOpen     = 8 // writes of unknown outcome
 	bucketUses     = 40
@@ -48,9 +48,9 @@ type world struct {
 	open        []string // closing streams and forks that are known to exist
 	all         []string // every stream name used so far
 	rebornUsage rebornUsage
-	uses        int         // of buckets
+	uses        int         // number of bucket uses
 	built       []string    // every bucket
-	forks       map[int]int // that each worker has begun
+	forks       map[int]int // number of forks that each worker has begun
 }
 
 func newWorld(nodes []*wire.Client, notes *historyLog) *world {

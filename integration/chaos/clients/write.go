@@ -13,18 +13,18 @@ import (
 // Write is one change of an Owned stream, and stands for the state after it. The writes to a name form a tree, which
 // branches where a restore has lost some. The zero Write is a stream that does not exist.
 type Write struct {
-	linear.Op // with the answer that it must get
+	linear.Op // the operation, with its expected response
 
 	Before *Write // the previous write to the name
 	Life   *Write // the creation of the stream; nil if the stream does not exist
-	Forked *Write // of a fork's creation: the state of its source
+	Forked *Write // state of the source, if this write creates a fork
 	// Record is the last write that has added bytes. It is this one, unless this is a fork's creation or a deletion.
 	Record *Write
-	Count  int // of the records up to Record
+	Count  int // number of records up to Record
 
-	Attempts int           // how often it was sent
-	Took     time.Duration // all attempts
-	Offset   string        // of the end of the stream, as the answer had it
+	Attempts int           // how often the write was sent
+	Took     time.Duration // duration of all attempts
+	Offset   string        // the stream's end offset, according to the response
 	// From and ETag are the offset and the ETag of a page that has only this append. Both are empty if none was read.
 	From, ETag string
 

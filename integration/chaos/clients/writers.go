@@ -110,11 +110,12 @@ func write(o *linear.Op) request {
 // producer appends with producer headers, and retries each append on random nodes until the response is definite.
 type producer struct {
 	baseClient
-	number    int            // of the producer in the history
-	next      map[string]int // the producer's next number in each stream
-	pending   *linear.Op
-	open      bool     // an attempt of the pending append has an unknown outcome
-	abandoned []string // streams in whose next incarnation such an attempt may still use its sequence number
+	number  int            // producer number in the history
+	next    map[string]int // the producer's next number in each stream
+	pending *linear.Op
+	open    bool // an attempt of the pending append has an unknown outcome
+	// abandoned lists the streams in whose next incarnation an attempt with an unknown outcome may still use its sequence number.
+	abandoned []string
 }
 
 func (p *producer) unfinished() bool { return p.pending != nil }

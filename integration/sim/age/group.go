@@ -21,10 +21,10 @@ import (
 
 const (
 	term      = 1
-	pause     = 24 * time.Hour / 1_000_000 // between two streams
+	pause     = 24 * time.Hour / 1_000_000 // interval between two streams
 	ttlEvery  = 10
 	forkEvery = 100
-	samples   = 1000 // about so many streams are printed, half of them forks
+	samples   = 1000 // approximate number of streams printed, half of them forks
 
 	// objectStreams is about as many ranges as compaction puts into one object. It would merge smaller objects during
 	// the measurement.
@@ -37,7 +37,7 @@ type group struct {
 	machine *stream.Machine
 	now     time.Time
 	object  uint64 // the last number that was used
-	err     error  // of the first command that failed
+	err     error  // error of the first command that failed
 }
 
 func newGroup(store objstore.Store) *group {

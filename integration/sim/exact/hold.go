@@ -77,7 +77,8 @@ func callers() (place string, stack []string) {
 // InProduct allows holds in the product and in Raft, except in calls from a simulation, whose crashes and checks must take no time.
 func InProduct(stack []string) bool {
 	for _, function := range stack {
-		if strings.HasSuffix(function, "/server.RunIn") || strings.Contains(function, "/raftsim.(*node).") { // a machine's program
+		if strings.HasSuffix(function, "/server.RunIn") || strings.Contains(function, "/raftsim.(*node).") {
+			// This is a machine's program.
 			break
 		}
 		for _, harness := range []string{"ursula/integration/", "/faultfs.", "/invariants.", "/rafttest."} {

@@ -18,7 +18,7 @@ type ledger struct {
 	acknowledged []placement
 	refused      []string
 	seen         uint64 // the highest position that was acknowledged or read
-	longest      []byte // of the contents that were checked
+	longest      []byte // longest content checked so far
 }
 
 // placement is a record and the position after it.

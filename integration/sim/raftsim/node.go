@@ -166,7 +166,8 @@ func (n *node) verify(ctx context.Context, term uint64, others []string, need in
 // content returns the bytes of the stream in this replica.
 func (n *node) content() (content []byte) {
 	n.engine.Replica().View(func(m *stream.Machine) {
-		plan, _ := m.ReadPlan(streamName, 1, 0, 1<<30) // the ledger misses the bytes of a stream that is unreadable
+		// The ledger misses the bytes of a stream that is unreadable.
+		plan, _ := m.ReadPlan(streamName, 1, 0, 1<<30)
 		for _, span := range plan.Spans {
 			content = append(content, slices.Concat(span.Hot...)...)
 		}

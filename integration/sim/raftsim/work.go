@@ -24,7 +24,7 @@ type step func(*node, context.Context) error
 type task struct {
 	name    string
 	pause   time.Duration // the longest between two steps
-	leading bool          // only while the node believes that it leads
+	leading bool          // run only while the node believes that it leads
 	do      step
 }
 
@@ -122,7 +122,8 @@ func (n *node) read(ctx context.Context) error {
 		return err
 	}
 	var info stream.Info
-	n.engine.Replica().View(func(m *stream.Machine) { info, _ = m.Stat(streamName, 1) }) // a missing stream counts as empty
+	// A missing stream counts as empty.
+	n.engine.Replica().View(func(m *stream.Machine) { info, _ = m.Stat(streamName, 1) })
 	if n.Alive() {
 		n.report(n.group.ledger.read(floor, info.Tail))
 	}

@@ -28,7 +28,8 @@ var ErrPayload = errors.New("has a payload that is not a JSON object with unique
 // Parse decodes a payload.
 func Parse(payload []byte) (Set, error) {
 	var s map[string]any
-	decoder := json.NewDecoder(bytes.NewReader(payload)) // unlike encoding/json, it rejects duplicate names
+	// Unlike encoding/json, this decoder rejects duplicate names.
+	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.SetNumberType(json.UnmarshalJSONNumber)
 	if decoder.Decode(&s) != nil || s == nil {
 		return nil, ErrPayload

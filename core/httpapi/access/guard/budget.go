@@ -208,7 +208,8 @@ func (s *budgetShard) acquire(a account, rateOnly bool, now time.Time) (charge, 
 		for len(s.of) >= maxBudgets/shards && s.evict(now) {
 		}
 		b = &budget{shard: s}
-		a.bucket = strings.Clone(a.bucket) // otherwise the map would keep the whole stream name alive
+		// Without a copy, the map would keep the whole stream name alive.
+		a.bucket = strings.Clone(a.bucket)
 		s.of[a] = b
 	}
 	b.setLimit(a.rule.limit.Load(), now)

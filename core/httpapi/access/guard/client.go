@@ -36,7 +36,8 @@ func (s *state) client(p *policy.Principal) *client {
 	c := &client{grants: s.rules.Grants(p), accounts: s.accounts(p)}
 	if p != nil {
 		c.subject, c.until = p.Subject, p.Until
-		c.name = string(p.Kind) + " " + p.Subject // never equals an anonymous client's name (see fair.Anonymous)
+		// This never equals an anonymous client's name (see fair.Anonymous).
+		c.name = string(p.Kind) + " " + p.Subject
 	}
 	return c
 }

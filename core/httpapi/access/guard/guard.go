@@ -33,10 +33,12 @@ type Authenticator func(credential string, now time.Time) (*policy.Principal, er
 type Options struct {
 	Authenticators []Authenticator // asked in this order
 	Rules          func() *policy.Rules
-	AdminSecret    func() string            // grants access to the admin port, whatever the rules say; "" means no secret
-	IsPublic       func(bucket string) bool // reports whether reading the bucket's streams takes no credential; it must not wait
-	Now            func() time.Time
-	Log            *slog.Logger // logs refused requests
+	// AdminSecret returns the secret that grants access to the admin port, whatever the rules say; "" means no secret.
+	AdminSecret func() string
+	// IsPublic reports whether reading the bucket's streams takes no credential; it must not wait.
+	IsPublic func(bucket string) bool
+	Now      func() time.Time
+	Log      *slog.Logger // logs refused requests
 }
 
 // Guard implements access.Policy.
@@ -46,7 +48,8 @@ type Guard struct {
 	refusals refusals
 	budgets  *budgets
 	leases   *leases
-	reset    sync.Mutex // serializes Reset, because policy files and keys are reloaded independently
+	// reset serializes Reset, because policy files and keys are reloaded independently.
+	reset sync.Mutex
 }
 
 // state holds everything that depends on the current access rules: the rules themselves, and the cache of authenticated

@@ -23,7 +23,8 @@ const (
 // permit holds the inputs of the decision that allowed a read. The guard uses them to authorize the read again after
 // the rules or credentials have changed.
 type permit struct {
-	op         access.Operation // such as Read for one stream, Follow for a list of streams, ReadAll for a prefix
+	// op is the operation, such as Read for one stream, Follow for a list of streams, ReadAll for a prefix.
+	op         access.Operation
 	name       string
 	credential string    // "" if the stream is public
 	at         time.Time // when the read was allowed
@@ -37,7 +38,8 @@ type lease struct {
 	verdict    atomic.Pointer[verdict] // latest verification of the credential
 	unverified atomic.Int32            // sweeps since a Guard.Reset made the verdict outdated
 	ended      atomic.Bool
-	seen       *revision // last revision observed; nil unless leases.notify created the lease. Only sweep uses it
+	// seen is the last revision observed; nil unless leases.notify created the lease. Only sweep uses it.
+	seen *revision
 
 	mu      sync.Mutex
 	revoked func()    // the callback that revoke and observe run; nil after the read has ended
@@ -49,7 +51,7 @@ type lease struct {
 type verdict struct {
 	generation uint64
 	valid      bool // the credential is still accepted
-	granted    bool // its rules or claims permit the read
+	granted    bool // the rules or the credential's claims permit the read
 	until      time.Time
 }
 
@@ -223,7 +225,8 @@ func (ls *leases) permits(s *state, l *lease, v *verdict) bool {
 // does not refuse a token that has merely expired since then. mayContinue handles expiry.
 func (ls *leases) verify(outdated []*lease) {
 	defer ls.verifying.Store(false)
-	refusedBy := make(map[string]*state) // caches refused credentials, because the guard caches only valid ones
+	// refusedBy caches refused credentials, because the guard caches only valid ones.
+	refusedBy := make(map[string]*state)
 	for _, l := range outdated {
 		s := ls.guard.state.Load()
 		v := &verdict{generation: s.generation}

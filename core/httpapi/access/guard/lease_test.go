@@ -16,9 +16,9 @@ import (
 type world struct {
 	fixture
 	mu       sync.Mutex
-	tokens   map[string]time.Time // with their expiry
-	public   bool                 // the bucket "open"
-	slow     time.Duration        // of the authenticator
+	tokens   map[string]time.Time // expiry time by token
+	public   bool                 // whether the bucket "open" is public
+	slow     time.Duration        // the authenticator's delay
 	verified atomic.Int64
 }
 

@@ -51,9 +51,10 @@ type grant struct {
 
 // Grants are the permissions of one principal.
 type Grants struct {
-	streams       []grant
-	public        int   // number of leading elements of streams that come from [[public]] rules
-	prefix        grant // set only by a signed URL for a prefix; the prefix may end in the middle of a path segment
+	streams []grant
+	public  int // number of leading elements of streams that come from [[public]] rules
+	// prefix is set only by a signed URL for a prefix; the prefix may end in the middle of a path segment.
+	prefix        grant
 	subscriptions []subscriptionGrant
 	administer    bool
 	scope         *SignedScope // the claims of a signed URL, or nil
@@ -119,7 +120,8 @@ func anyInBucket(bucket string, grants ...grant) bool {
 // MayPin reports whether a principal that may read a stream may also pin it with a fork. It returns false if at least one rule allows the
 // read, and all such rules have pin = false. public holds the [[public]] grants, which g does not include for a signed URL.
 func (g *Grants) MayPin(name string, public *Grants) bool {
-	for i, version := range g.versions { // in a public bucket, dropping a rule would lift its restriction
+	// In a public bucket, dropping a rule would lift its restriction.
+	for i, version := range g.versions {
 		if !version.MayPin(name, public.versions[i]) {
 			return false
 		}

@@ -38,7 +38,8 @@ func intersectGrants(a, b []grant) (both []grant) {
 		may[granted.streamSet] |= granted.may
 	}
 	for _, granted := range a {
-		granted.may &= may[granted.streamSet] &^ noPin // Grants.MayPin checks noPin in each of Rules.versions
+		// Grants.MayPin checks noPin in each of Rules.versions.
+		granted.may &= may[granted.streamSet] &^ noPin
 		if granted.may != 0 {
 			both = append(both, granted)
 		}

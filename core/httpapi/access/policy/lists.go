@@ -17,8 +17,10 @@ const maxAlternatives = 1000
 
 // Lists names the TOML keys whose value may be either a string or an array of strings.
 type Lists struct {
-	Items        []string // keys that decode into a slice; a single string counts as an array of one item
-	Alternatives []string // keys that decode into a string; an array yields one copy of the TOML table per item
+	// Items lists the keys that decode into a slice; a single string counts as an array of one item.
+	Items []string
+	// Alternatives lists the keys that decode into a string; an array yields one copy of the TOML table per item.
+	Alternatives []string
 }
 
 // Numbers lets error messages refer to a rule by its number in the file, such as the third [[allow]]. The rule's index
@@ -48,7 +50,8 @@ func DecodeLists[T any](raw []byte, lists Lists) (file T, numbers Numbers, err e
 	}
 	var written map[string][]map[string]any
 	if err := Decode(raw, &written); err != nil {
-		return file, nil, cmp.Or(Decode(raw, new(map[string]any)), plainErr) // report a TOML syntax error if there is one
+		// Report a TOML syntax error if there is one.
+		return file, nil, cmp.Or(Decode(raw, new(map[string]any)), plainErr)
 	}
 	var text []byte
 	numbers, rewritten := Numbers{}, false
@@ -107,7 +110,8 @@ func (l Lists) rewrite(table map[string]any) (tables []map[string]any, changed b
 		switch {
 		case !ok:
 			continue
-		case len(items) == 0 || slices.Contains(items, ""): // an empty value counts as unset, so the rule would match everyone
+		case len(items) == 0 || slices.Contains(items, ""):
+			// An empty value counts as unset, so the rule would match everyone.
 			return nil, true, fmt.Errorf("%s: the array is empty or has an empty item", key)
 		case table["shared"] == true:
 			return nil, true, fmt.Errorf("%s: a shared limit takes one value, because each item would have a budget of its own", key)

@@ -34,7 +34,8 @@ func Parse(text []byte) (*Rules, error) {
 		return nil, err
 	}
 	r := &Rules{limits: f.Limit, warnings: f.warnings(numbers)}
-	for _, empty := range emptyValues(written, "limit") { // only a warning, because a limit grants no access
+	// This is only a warning, because a limit grants no access.
+	for _, empty := range emptyValues(written, "limit") {
 		r.warnings = append(r.warnings, empty.Error())
 	}
 	problems := slices.Concat(emptyValues(written, "public"), emptyValues(written, "allow"))
@@ -43,7 +44,8 @@ func Parse(text []byte) (*Rules, error) {
 			return
 		}
 		err = fmt.Errorf("[[%s]] %d: %w", kind, numbers.Of(kind, i), err)
-		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) { // rules from one TOML table repeat its error
+		// Rules from one TOML table repeat its error.
+		if !slices.ContainsFunc(problems, func(other error) bool { return other.Error() == err.Error() }) {
 			problems = append(problems, err)
 		}
 	}
@@ -166,7 +168,8 @@ func (f *file) warnings(numbers Numbers) (all []string) {
 			return
 		}
 		text := fmt.Sprintf("[[%s]] %d: ", kind, numbers.Of(kind, i)) + fmt.Sprintf(format, args...)
-		if !slices.Contains(all, text) { // one TOML table may expand to many rules with the same warning
+		// One TOML table may expand to many rules with the same warning.
+		if !slices.Contains(all, text) {
 			all = append(all, text)
 		}
 	}

@@ -106,40 +106,49 @@ func (r *Rules) Limits(who *Principal) (limits []*Limit) {
 type Public struct {
 	Bucket  string   `toml:"bucket"`
 	Streams []string `toml:"streams"`
-	Pin     *bool    `toml:"pin"` // as in Allow
+	Pin     *bool    `toml:"pin"` // see Allow.Pin
 }
 
 // Allow lets principals do something.
 type Allow struct {
 	Who
-	May           []string `toml:"may"`
-	Bucket        string   `toml:"bucket"`
-	Streams       []string `toml:"streams"`
-	Subscriptions []string `toml:"subscriptions"` // in the built-in bucket, whatever Bucket is
+	May     []string `toml:"may"`
+	Bucket  string   `toml:"bucket"`
+	Streams []string `toml:"streams"`
+	// Subscriptions applies to the built-in bucket, whatever Bucket is.
+	Subscriptions []string `toml:"subscriptions"`
 
-	BucketSubscriptions []string `toml:"bucket-subscriptions"` // in Bucket
+	BucketSubscriptions []string `toml:"bucket-subscriptions"` // subscriptions in Bucket
 
-	Pin *bool `toml:"pin"` // whether read allows forks that pin their source's name and bytes; nil: true
+	// Pin says whether read allows forks that pin their source's name and bytes. Nil means true.
+	Pin *bool `toml:"pin"`
 }
 
 // Limit is a [[limit]] rule of the policy file. It limits the request rate, the concurrent requests and the followed
 // streams of the clients that it selects.
 type Limit struct {
 	Who
-	Public     bool    `toml:"public"`              // selects the requests without a credential, which share a budget
-	Bucket     string  `toml:"bucket"`              // the bucket to limit; empty: one budget for all buckets; see BucketOf
-	Shared     bool    `toml:"shared"`              // one budget for all matching principals, instead of one for each subject
-	Rate       float64 `toml:"requests-per-second"` // 0: unlimited
-	Burst      int     `toml:"burst"`               // largest burst of requests; default: one second's worth
-	Concurrent int     `toml:"concurrent"`          // requests at a time, live reads included; 0: unlimited
-	Followed   int     `toml:"followed-streams"`    // streams followed at a time by list or prefix (a prefix counts as one); 0: unlimited
+	// Public selects the requests without a credential, which share a budget.
+	Public bool `toml:"public"`
+	// Bucket is the bucket to limit (see BucketOf). If it is empty, all buckets share one budget.
+	Bucket string `toml:"bucket"`
+	// Shared selects one budget for all matching principals, instead of one for each subject.
+	Shared bool    `toml:"shared"`
+	Rate   float64 `toml:"requests-per-second"` // 0: unlimited
+	// Burst is the largest burst of requests. The default is one second's worth.
+	Burst int `toml:"burst"`
+	// Concurrent limits the requests in progress, including live reads. Zero means unlimited.
+	Concurrent int `toml:"concurrent"`
+	// Followed limits the streams followed at a time by list or prefix (a prefix counts as one). Zero means unlimited.
+	Followed int `toml:"followed-streams"`
 }
 
 // SignedScope holds the permissions of a signed URL. The URL's holder may do only what these fields allow.
 type SignedScope struct {
 	Bucket string // "" is the default bucket
-	Stream string // path in the bucket, with the affinity key (the first of two segments) if there is one
-	Prefix bool   // Stream is a path prefix, without a trailing "*"
+	// Stream is the path in the bucket, with the affinity key (the first of two segments) if there is one.
+	Stream string
+	Prefix bool // Stream is a path prefix, without a trailing "*"
 	May    []string
 }
 

@@ -9,7 +9,8 @@ import (
 // subscriptionGrant is the permission to use some subscriptions of a bucket.
 type subscriptionGrant struct {
 	bucket string // a name or anyBucket; in a rule also a variable
-	ids    string // a subscription id, or an id prefix followed by "*"; in a rule it may begin with a variable
+	// ids is a subscription id, or an id prefix followed by "*"; in a rule it may begin with a variable.
+	ids string
 }
 
 // subscriptionGrants returns the permissions for subscriptions that a rule gives. The key "subscriptions" is for the

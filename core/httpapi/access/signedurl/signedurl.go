@@ -136,7 +136,8 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 		into *string
 	}{{"stream", &p.Stream}, {"bucket", &p.Bucket}, {"path", &p.Path}, {"prefix", &p.Prefix}, {"sub", &p.Subject}} {
 		if claim.name == "prefix" && (p.Stream != "" || p.Path != "") {
-			continue // a token that names a stream grants only that stream, as in releases that did not know "prefix"
+			// A token that names a stream grants only that stream, as in releases that did not know "prefix".
+			continue
 		}
 		text, ok := all.Text(claim.name)
 		_, isList := all[claim.name].([]any)
@@ -150,7 +151,8 @@ func permission(all claims.Set, now time.Time) (*Permission, error) {
 	if p.Prefix != "" {
 		restrictions = append(restrictions, "stream", "path")
 	}
-	for _, name := range restrictions { // an unset variable in a backend must not remove a restriction
+	// An unset variable in a backend must not remove a restriction.
+	for _, name := range restrictions {
 		if value, present := all[name]; present && (value == nil || value == "") {
 			return nil, fmt.Errorf("%w; %s is empty: fill it in, or omit it", errClaims, name)
 		}

@@ -29,7 +29,8 @@ func run(args []string) error {
 	if err != nil {
 		return err
 	}
-	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // Ctrl-C ends the test, and then dir is removed
+	// Ctrl-C ends the test, and then dir is removed.
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	test := build.Command("test", append([]string{"-vet=off", "-count=1", "-timeout=0"}, args...)...)
 	test.Stdout, test.Stderr = os.Stdout, os.Stderr
 	return test.Run()
