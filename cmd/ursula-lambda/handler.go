@@ -32,7 +32,8 @@ func newHandler(c config.Config, g *guard.Guard, archive store.Reader, featureVe
 		o := o
 		from.Alone = len(c.Forwards()) == 0
 		o.PageBytes, o.Elsewhere = pageBytes, delegate.AtMost(pageBytes, pass)
-		o.Present = lambda.Reader{Archive: archive, ServeStale: true} // gives readers of trimmed data the offset at which to continue
+		// Present gives readers of trimmed data the offset at which to continue.
+		o.Present = lambda.Reader{Archive: archive, ServeStale: true}
 		if c.Stale == config.StaleServe {
 			o.Elsewhere = delegate.OrStale(o, from)
 		}

@@ -69,7 +69,8 @@ type files struct {
 	copies *remotefile.Copies
 	policy *accesspolicy.Policy
 	log    *slog.Logger
-	alone  bool // no other server can answer, so the wait for the files does not shorten that for the object store
+	// alone means that no other server can answer, so the wait for the files does not shorten that for the object store.
+	alone bool
 
 	refreshing chan struct{} // holds a value while copies are refreshed
 	mu         sync.Mutex    // held while the policy reads them

@@ -12,16 +12,19 @@ var ErrNoFormerStore = errors.New("not a former store of this node")
 
 // FormerStore is an object store that a node has left, and that still holds data.
 type FormerStore struct {
-	Store    string `json:"store"`              // as for --cold
-	Endpoint string `json:"endpoint,omitempty"` // as for --s3-endpoint
-	Copied   bool   `json:"copied"`             // the current store has its objects and a checkpoint of each group, so it can be purged
+	Store    string `json:"store"`              // URL in the syntax of --cold
+	Endpoint string `json:"endpoint,omitempty"` // URL in the syntax of --s3-endpoint
+	// Copied means that the current store has this store's objects and a checkpoint of each group, so this store can be purged.
+	Copied bool `json:"copied"`
 }
 
 // PurgeRequest names the former store to purge.
 type PurgeRequest struct {
-	Store       string `json:"store"`
-	WithBackups bool   `json:"with_backups,omitempty"` // also if the current store lacks its named backups
-	AcceptLoss  bool   `json:"accept_loss,omitempty"`  // also if it has the last good copy of damaged data
+	Store string `json:"store"`
+	// WithBackups purges the store even if the current store lacks its named backups.
+	WithBackups bool `json:"with_backups,omitempty"`
+	// AcceptLoss purges the store even if it has the last good copy of damaged data.
+	AcceptLoss bool `json:"accept_loss,omitempty"`
 }
 
 // Purged is the result of one request. The request must be repeated until Left is 0.

@@ -40,7 +40,7 @@ type Cluster interface {
 // Options describe the node that serves.
 type Options struct {
 	Node    string
-	Version string // of the program
+	Version string // program version
 	Boot    string // boot id: unique to this process
 	// Secret returns the bearer token that changes require, or "" if it is not known yet.
 	Secret func() string
@@ -55,7 +55,7 @@ type Options struct {
 	Damage func(ctx context.Context) ([]cold.DamageNote, error)
 	// CheckSizes has the members heal their copies of a wrong size, and returns those that remain. It may be nil.
 	CheckSizes func(ctx context.Context) ([]repair.Checked, error)
-	Log        *slog.Logger // for server errors; nil discards
+	Log        *slog.Logger // logger for server errors; nil discards
 }
 
 type handler struct {
@@ -182,7 +182,8 @@ func (h *handler) status(w http.ResponseWriter, _ *http.Request) error {
 
 // change writes a member list and answers with its version.
 func (h *handler) change(w http.ResponseWriter, r *http.Request, change func(membership.List, time.Time) (membership.List, error)) error {
-	if why := h.Stalled(); why != "" { // it would commit the change, and then wait for its disk instead of answering
+	if why := h.Stalled(); why != "" {
+		// The node would commit the change, and then wait for its disk instead of answering.
 		return fmt.Errorf("node %s changes no members, because %s: ask another node", h.Node, why)
 	}
 	var asked accepted
@@ -315,7 +316,7 @@ func (h *handler) stop(w http.ResponseWriter, r *http.Request) error {
 // Status is the cluster as one node sees it, and which node that is.
 type Status struct {
 	Node    string `json:"node"`
-	Version string `json:"version"` // of the program
+	Version string `json:"version"` // program version
 	Boot    string `json:"boot"`    // boot id: changes with each start
 	placement.Status
 }

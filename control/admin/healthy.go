@@ -158,7 +158,8 @@ func Problems(s Status) []string {
 	if why := mismatches(s); why != "" {
 		problems = append(problems, why)
 	}
-	unwarned := ignoreUnfit(s, warns) // Healthy names one cause, and a warning must not hide a worse one
+	// Healthy names one cause, and a warning must not hide a worse one.
+	unwarned := ignoreUnfit(s, warns)
 	named := namedUnfit(unwarned)
 	for _, m := range s.Members {
 		if why := m.Health.Problem(); why != "" && m.ID != named {
@@ -171,7 +172,8 @@ func Problems(s Status) []string {
 	if s.Departed() {
 		return []string{fmt.Sprintf("node %s is not a member any more: ask another node", s.Node)}
 	}
-	if down := leaderless(s); down != "" && unreachableMembers(s) != "" { // Healthy names only the cause
+	if down := leaderless(s); down != "" && unreachableMembers(s) != "" {
+		// Healthy names only the cause.
 		problems = append([]string{down + ", so their streams are unavailable"}, problems...)
 	}
 	if ok, why := Healthy(unwarned); !ok {

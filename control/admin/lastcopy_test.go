@@ -16,9 +16,9 @@ import (
 
 func TestTheMemberWithTheLastGoodCopyStays(t *testing.T) {
 	for name, c := range map[string]struct {
-		damaged              string // the members whose copies are
-		short, absent        string // those whose copies have a wrong size, or are missing
-		unlisted             string // those whose copies are missing, which is not on the list yet
+		damaged              string // members with damaged copies
+		short, absent        string // members whose copies have a wrong size, or are missing
+		unlisted             string // members whose missing copies are not listed yet
 		down, accept, refuse bool
 	}{
 		"the last copy":       {damaged: "1 2 3", refuse: true},

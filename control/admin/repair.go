@@ -135,7 +135,8 @@ func repairStep[Request any](name string, limit int64, do func(context.Context, 
 	return route{"POST", "/v1/repair/" + name, func(_ *handler, w http.ResponseWriter, r *http.Request) error {
 		var request Request
 		if limit == 0 {
-			_, _ = readBody(w, r, maxBody) // the server notices that a client has left only after the body
+			// The server notices that a client has left only after the body.
+			_, _ = readBody(w, r, maxBody)
 		} else if err := readJSONUpTo(w, r, limit, &request); err != nil {
 			return err
 		}

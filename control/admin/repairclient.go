@@ -42,7 +42,8 @@ func RepairMembers(dial func(ctx context.Context, member string) (net.Conn, erro
 		},
 	}}
 	return func(member string) RepairMember {
-		address := &url.URL{Scheme: "http", Host: hex.EncodeToString([]byte(member)), Path: "/"} // an id need not be a host name
+		// An id need not be a host name.
+		address := &url.URL{Scheme: "http", Host: hex.EncodeToString([]byte(member)), Path: "/"}
 		return repairClient{&Client{addresses: []*url.URL{address}, secret: secret(), http: shared, answered: new(atomic.Int32)}, member}
 	}
 }

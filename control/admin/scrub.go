@@ -20,8 +20,9 @@ type ScrubStep string
 // The steps, in their order.
 const (
 	ScrubObjects ScrubStep = "objects" // leaders rewrite and delete cold objects
-	ScrubFiles   ScrubStep = "files"   // every node rewrites its journal and Raft snapshots, and empties its block cache
-	ScrubEdges   ScrubStep = "edges"   // edges are told to empty their block caches
+	// ScrubFiles is the step in which every node rewrites its journal and Raft snapshots, and empties its block cache.
+	ScrubFiles ScrubStep = "files"
+	ScrubEdges ScrubStep = "edges" // edges are told to empty their block caches
 )
 
 // ScrubRequest starts a step on all nodes. Repeating it polls the step's progress.
@@ -66,16 +67,22 @@ type ScrubStatus struct {
 
 // NodeScrub is the progress of a step on one node.
 type NodeScrub struct {
-	Node         string       `json:"node"`
-	Unreachable  string       `json:"unreachable,omitempty"`   // why it did not answer
-	Done         bool         `json:"done,omitempty"`          // of ScrubFiles
-	Waiting      string       `json:"waiting,omitempty"`       // why the last attempt at ScrubFiles failed
-	Groups       []GroupScrub `json:"groups,omitempty"`        // of ScrubObjects: those that it leads or has led
-	FormerStores []string     `json:"former_stores,omitempty"` // that may still have objects
-	Backups      []string     `json:"backups,omitempty"`       // in its directory, from before it became a member
-	Holders      []string     `json:"holders,omitempty"`       // descriptions of what else keeps deleted bytes
+	Node        string `json:"node"`
+	Unreachable string `json:"unreachable,omitempty"` // why it did not answer
+	Done        bool   `json:"done,omitempty"`        // ScrubFiles has finished
+	// Waiting is why the last attempt at ScrubFiles failed.
+	Waiting string `json:"waiting,omitempty"`
+	// Groups is the progress of ScrubObjects in the groups that the node leads or has led.
+	Groups []GroupScrub `json:"groups,omitempty"`
+	// FormerStores lists the former stores that may still have objects.
+	FormerStores []string `json:"former_stores,omitempty"`
+	// Backups lists the backups in the node's directory from before it became a member.
+	Backups []string `json:"backups,omitempty"`
+	// Holders describes what else keeps deleted bytes.
+	Holders []string `json:"holders,omitempty"`
 
-	Forks map[string][]string `json:"forks,omitempty"` // of ScrubFiles, once done: those in its replicas, by source
+	// Forks lists the forks in the node's replicas by source, once ScrubFiles is done.
+	Forks map[string][]string `json:"forks,omitempty"`
 
 	// Versions says whether its store keeps old versions of deleted objects, once ScrubFiles is done.
 	// It is nil if the store did not answer, or the node runs release 0.7 or earlier.
@@ -90,9 +97,9 @@ type GroupScrub struct {
 	Forked  Sample   `json:"forked,omitzero"`   // deleted or trimmed streams that have forks
 	Expired Sample   `json:"expired,omitzero"`  // streams in their grace period
 	Damaged Sample   `json:"damaged,omitzero"`  // objects that cannot be rewritten
-	Backups []string `json:"backups,omitempty"` // that keep objects with deleted bytes
+	Backups []string `json:"backups,omitempty"` // backups that keep objects with deleted bytes
 	Shared  int      `json:"lent,omitempty"`    // references of other groups to its objects
-	Held    bool     `json:"held,omitempty"`    // it deletes nothing, because objects are missing
+	Held    bool     `json:"held,omitempty"`    // deletion is paused: objects are missing
 
 	// Digests are the streams whose digest keeps trimmed bytes. It is nil if the leader runs 0.3, which does not look for them.
 	Digests *Sample `json:"digests,omitempty"`

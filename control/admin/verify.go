@@ -19,7 +19,7 @@ type Digest struct {
 	Group   uint32 `json:"group"`
 	Applied uint64 `json:"applied"` // index of the newest command in the state
 	Bytes   int64  `json:"bytes"`   // length of the state as a snapshot
-	SHA256  string `json:"sha256"`  // of that snapshot, in hexadecimal digits
+	SHA256  string `json:"sha256"`  // hash of the snapshot, in hexadecimal
 }
 
 // maxWait bounds the wait parameter of a digest request.
@@ -90,7 +90,7 @@ type Comparison struct {
 	Group   uint32
 	Verdict Verdict
 	Why     string   // the reason for Undecided
-	Digests []Digest // of the last round, in the order of the nodes; zero for one that failed
+	Digests []Digest // the last round's digests, in node order; zero for a failed node
 }
 
 const (
@@ -110,7 +110,8 @@ func Verify(ctx context.Context, group uint32, nodes []*Client) Comparison {
 		before := c
 		newest, err := c.round(ctx, nodes, from, wait)
 		switch {
-		case err != nil && ctx.Err() != nil && before.Why != "": // the round was cut short, and says nothing about the nodes
+		case err != nil && ctx.Err() != nil && before.Why != "":
+			// The round was cut short, and says nothing about the nodes.
 			return before
 		case err != nil:
 			c.Why = err.Error()

@@ -76,9 +76,11 @@ type Options struct {
 	Disk    Disk
 	Files   Files
 	Service Service
-	Stop    func(context.Context) error // stops the service, and returns when the process has exited
-	Data    datadir.Dir                 // the directory that Disk describes; a recovery replaces its contents
-	Cold    ColdStore
+	// Stop stops the service, and returns when the process has exited.
+	Stop func(context.Context) error
+	// Data is the directory that Disk describes; a recovery replaces its contents.
+	Data datadir.Dir
+	Cold ColdStore
 	Certificates
 	FS         vfs.FS
 	State      string        // directory for the agent's own state
@@ -172,7 +174,8 @@ func (a *Agent) step(ctx context.Context) (Step, error) {
 	}
 	v, err := a.observe(ctx)
 	if err != nil {
-		topic, _, _ := strings.Cut(err.Error(), ": ") // the details change, such as the id of a request
+		// The details change, such as the id of a request.
+		topic, _, _ := strings.Cut(err.Error(), ": ")
 		a.logDecision(Step{Do: Wait, Why: err.Error(), Topic: topic})
 		return Step{}, errors.Join(err, a.startIfDown(ctx))
 	}

@@ -19,14 +19,15 @@ const (
 	Install   Verb = "install"   // install the binary and settings, and restart the process
 	Start     Verb = "start"     // start the process
 	Add       Verb = "add"       // add node Step.Peer to the cluster
-	Replace   Verb = "replace"   // replace member Step.Peer with a new data directory of the same node id
-	Remove    Verb = "remove"    // remove member Step.Peer
-	Take      Verb = "take"      // acquire the restart lease, which lets one node at a time restart
-	Roll      Verb = "roll"      // restart the process without downtime
-	Yield     Verb = "yield"     // release the restart lease
-	Halt      Verb = "halt"      // stop the process while a Recovery replaces the cluster
-	Retire    Verb = "retire"    // set aside the data directory of a replaced cluster
-	Vacate    Verb = "vacate"    // move aside the objects of an earlier cluster that had no streams
+	// Replace replaces member Step.Peer with a new data directory of the same node id.
+	Replace Verb = "replace"
+	Remove  Verb = "remove" // remove member Step.Peer
+	Take    Verb = "take"   // acquire the restart lease, which lets one node at a time restart
+	Roll    Verb = "roll"   // restart the process without downtime
+	Yield   Verb = "yield"  // release the restart lease
+	Halt    Verb = "halt"   // stop the process while a Recovery replaces the cluster
+	Retire  Verb = "retire" // set aside the data directory of a replaced cluster
+	Vacate  Verb = "vacate" // move aside the objects of an earlier cluster that had no streams
 )
 
 // Step is what an agent does next.
@@ -87,7 +88,8 @@ func join(v View) *Step {
 		return &Step{Do: Identify, Why: "there is no identity.json"}
 	case d.Cluster != "":
 		return nil
-	case v.Lease.Holder == v.Node: // the lease predates this disk, and blocks the old member's replacement
+	case v.Lease.Holder == v.Node:
+		// The lease predates this disk, and blocks the old member's replacement.
 		return &Step{Do: Yield, Why: "the machine that had the restart lease is gone"}
 	case v.Identity.Disk == d.Disk:
 		return &Step{Do: Bootstrap, Why: "identity.json names this data directory"}
@@ -135,9 +137,11 @@ func release(v View) *Step {
 		return &Step{Do: Take, Why: "the node is to restart"}
 	case v.Process != Serving && (v.Installed != want || !v.Rolling):
 		return &Step{Do: Install, Why: "the node does not serve, and other files are wanted"}
-	case v.Rolling && v.Installed != want && v.lockedOut(): // a Roll step would wait forever for the store
+	case v.Rolling && v.Installed != want && v.lockedOut():
+		// A Roll step would wait forever for the store.
 		return &Step{Do: Install, Why: "the node cannot reach its object store, and other files are wanted"}
-	case v.Rolling && v.Installed != want && v.fullAndDispensable(): // a Roll step would wait forever for space
+	case v.Rolling && v.Installed != want && v.fullAndDispensable():
+		// A Roll step would wait forever for space.
 		return &Step{Do: Install, Why: "the node is full, and other files are wanted"}
 	}
 	return &Step{Do: Roll, Why: "the node runs something else than wanted"}

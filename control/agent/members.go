@@ -119,9 +119,11 @@ func (v View) missing(id string) *Step {
 	machine := v.Machines[id]
 	m, member := v.Status.Member(id)
 	switch {
-	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving: // the node's agent has published no report, or the node is leaving
+	case machine.Disk == "" || v.Wanted.Nodes[id].Leaving:
+		// The node's agent has published no report, or the node is leaving.
 		return nil
-	case v.foreign(machine): // the node can join only after its agent has set aside another cluster's data
+	case v.foreign(machine):
+		// The node can join only after its agent has set aside another cluster's data.
 		return nil
 	case !member:
 		return &Step{Do: Add, Peer: id, Why: "it has come, and is no member"}

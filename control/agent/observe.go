@@ -27,28 +27,31 @@ type View struct {
 	Lease    Lease
 	Expired  bool // the holder has not renewed the lease within leaseTimeout
 
-	Record Record   // the last recovery, and any that is in progress
-	Halted string   // id of the recovery attempt that the process was stopped for
-	Store  StoreUse // what a former cluster left in the object store; set only if mayBootstrap is true
+	Record Record // the last recovery, and any that is in progress
+	Halted string // id of the recovery attempt that the process was stopped for
+	// Store is what a former cluster left in the object store; set only if mayBootstrap is true.
+	Store StoreUse
 
 	Directory Directory
-	Journal   datadir.Journal // progress of replacing the directory's contents; zero if none is under way
-	Fetched   string          // SHA-256 of the last downloaded binary, "" for none
-	Secured   bool            // the cluster uses certificates, and this node has them
-	Unrenewed bool            // renewing the node's or the edges' certificates has just failed
-	Installed Release         // binary and settings for the node's next start; zero if none were installed
-	Running   Release         // binary and settings that the process is known to run with
-	Rolling   bool            // this node has an unfinished graceful restart (a rollout.Plan)
+	// Journal is the progress of replacing the directory's contents; zero if none is under way.
+	Journal   datadir.Journal
+	Fetched   string // SHA-256 of the last downloaded binary, "" for none
+	Secured   bool   // the cluster uses certificates, and this node has them
+	Unrenewed bool   // renewing the node's or the edges' certificates has just failed
+	// Installed is the binary and settings for the node's next start; zero if none were installed.
+	Installed Release
+	Running   Release // binary and settings that the process is known to run with
+	Rolling   bool    // this node has an unfinished graceful restart (a rollout.Plan)
 
 	Process Process
-	Status  admin.Status // when the process is Serving
+	Status  admin.Status // set only when the process is Serving
 }
 
 // Directory describes the node's data directory.
 type Directory struct {
-	Disk    string // its data directory id; "" until the agent assigns one
+	Disk    string // data directory id; "" until the agent assigns one
 	Cluster string // "" until it belongs to a cluster
-	HasData bool   // it has held streams
+	HasData bool   // the directory has held streams
 }
 
 // Release identifies a combination of a binary and settings with which the node's process is started. So a change of
@@ -64,7 +67,7 @@ type Process int
 // The states of a process.
 const (
 	Down     Process = iota // nothing listens at the admin port
-	Starting                // it listens, and does not know the cluster yet
+	Starting                // the process listens, and does not know the cluster yet
 	Serving
 )
 
@@ -305,7 +308,8 @@ func (a *Agent) refreshEdgeCertificate(ctx context.Context, v *View) {
 // probe queries the node's admin port for the state of its process. For about a second after a start, the status is
 // empty, which proves neither a quorum nor its loss. So probe waits up to five seconds for a full one.
 func (o *Options) probe(ctx context.Context) (Process, admin.Status) {
-	node := rollout.Processes{Secret: o.Disk.Secret()} // an access policy may require the secret for the status, too
+	// An access policy may require the secret for the status, too.
+	node := rollout.Processes{Secret: o.Disk.Secret()}
 	s, err := node.Probe(ctx, o.self())
 	for range 50 {
 		if err != nil || len(s.Groups) > 0 || backoff.Sleep(ctx, 100*time.Millisecond) != nil {

@@ -149,13 +149,17 @@ type ClusterIdentity struct {
 
 // Machine is the content of nodes/NAME.json: the report that a node's agent publishes for the other agents.
 type Machine struct {
-	Disk    string                 `json:"disk"`              // id of the data directory
-	Cluster string                 `json:"cluster,omitempty"` // the directory's cluster; agents of earlier releases omit it
-	Halted  string                 `json:"halted,omitempty"`  // id of the recovery attempt that the node is stopped for
-	HasData bool                   `json:"begun,omitempty"`   // the directory has held streams
-	Program string                 `json:"program,omitempty"` // SHA-256 of the last binary that the agent downloaded
-	List    uint64                 `json:"member_list,omitempty"`
-	Members map[string]MemberEntry `json:"members,omitempty"` // the member list as this node knows it; List is its version
+	Disk string `json:"disk"` // id of the data directory
+	// Cluster is the directory's cluster; agents of earlier releases omit it.
+	Cluster string `json:"cluster,omitempty"`
+	// Halted is the id of the recovery attempt that the node is stopped for.
+	Halted  string `json:"halted,omitempty"`
+	HasData bool   `json:"begun,omitempty"` // the directory has held streams
+	// Program is the SHA-256 of the last binary that the agent downloaded.
+	Program string `json:"program,omitempty"`
+	List    uint64 `json:"member_list,omitempty"`
+	// Members is the member list as this node knows it; List is its version.
+	Members map[string]MemberEntry `json:"members,omitempty"`
 }
 
 // MemberEntry holds two things that the member list records about a member: its data directory id and its state.

@@ -162,7 +162,8 @@ func (r *Recovery) replace(ctx context.Context, request Request) error {
 		}
 		r.Say("finishing the interrupted recovery")
 		return r.finish(ctx, j)
-	case j.Stage != "": // undo the interrupted build locally and start over; the other nodes stay stopped
+	case j.Stage != "":
+		// Undo the interrupted build locally and start over; the other nodes stay stopped.
 		if err := r.Data.Undo(j); err != nil {
 			return err
 		}

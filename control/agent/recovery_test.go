@@ -30,10 +30,10 @@ type lostSite struct {
 	t       *testing.T
 	options Options
 	fuse    int
-	failure error // of Build
+	failure error // error that Build returns
 
 	store      string             // identity of the object store
-	storeError error              // of reading it
+	storeError error              // error from reading the store's identity
 	touch      func(retiringFunc) // what Build does to the store; optional
 }
 

@@ -174,7 +174,8 @@ func (r *Recovery) recordStore(ctx context.Context, s Settings, j datadir.Journa
 	retiring = func(to string) error {
 		var kept string
 		err := update(func(a *Attempt) {
-			if a.Retired == "" && a.Store == store { // keep the first location: later ones only get what a failed Build left
+			if a.Retired == "" && a.Store == store {
+				// Keep the first location: later ones only get what a failed Build left.
 				a.Retired = to
 			}
 			kept = cmp.Or(a.Retired, to)

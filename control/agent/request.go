@@ -20,7 +20,8 @@ type Request struct {
 
 	Also    []Copy   // copies of the data directories of other surviving nodes
 	Without []string // nodes whose machines or disks are abandoned
-	Force   bool     // proceed even if the cluster has a quorum, or the recovery would ignore data on the nodes' disks
+	// Force makes the recovery proceed even if the cluster has a quorum, or if it would ignore data on the nodes' disks.
+	Force bool
 }
 
 // Copy is a copy of another node's data directory on this machine.
@@ -86,7 +87,8 @@ func (r Request) check(v View) error {
 		return err
 	}
 	if pending := v.Record.Pending; pending.Retired != "" && r.From == "" && !r.Empty {
-		return pending.retiredError() // an earlier attempt moved the cluster's objects away, so they would seem lost
+		// An earlier attempt moved the cluster's objects away, so they would seem lost.
+		return pending.retiredError()
 	}
 	quorum, d := v.quorum(), v.Directory
 	founded := d.Disk != "" && v.Identity == v.Record.Identity && v.Identity.Disk == d.Disk && v.Record.Source == r.Source()

@@ -24,7 +24,8 @@ type Wanted struct {
 	Nodes   map[string]Node `json:"nodes"`            // by node id
 	Serve   Settings        `json:"serve"`            // settings of `ursula serve`
 	Secret  string          `json:"secret,omitempty"` // name of the secret that holds the nodes' CA
-	Edges   string          `json:"edges,omitempty"`  // name of the secret for the edge servers' certificate (ca.Edges)
+	// Edges is the name of the secret for the edge servers' certificate (ca.Edges).
+	Edges string `json:"edges,omitempty"`
 }
 
 // Program says where to download the ursula binary. If URL is empty, the agent keeps the binary that is installed.
@@ -35,9 +36,11 @@ type Program struct {
 
 // Node is a node's entry in cluster.json.
 type Node struct {
-	Address string `json:"address"`           // IP address, with an optional port, at which other nodes reach it
-	Zone    string `json:"zone,omitempty"`    // replicas of a group go to different zones
-	Leaving bool   `json:"leaving,omitempty"` // the node should hand over its groups and leave the cluster
+	// Address is the IP address, with an optional port, at which other nodes reach this one.
+	Address string `json:"address"`
+	Zone    string `json:"zone,omitempty"` // replicas of a group go to different zones
+	// Leaving means that the node should hand over its groups and leave the cluster.
+	Leaving bool `json:"leaving,omitempty"`
 }
 
 // nodePort is the default port for connections between nodes.

@@ -21,7 +21,7 @@ type Budgets struct {
 	Self     string
 	Members  func() membership.List
 	Replicas func(group uint32) []string
-	Groups   func() []placement.GroupStatus // as their leaders last reported them; nil at an edge
+	Groups   func() []placement.GroupStatus // the leaders' last reports; nil at an edge
 }
 
 // Update recomputes the node's limits.
@@ -54,7 +54,7 @@ func (b Budgets) Run(ctx context.Context) {
 // groupUse is a group's memory usage, and the nodes that bear it.
 type groupUse struct {
 	replicas  []string // current and planned
-	local     bool     // this node has one
+	local     bool     // this node has a replica
 	unflushed int64
 }
 

@@ -40,7 +40,7 @@ type takeOverRequest struct {
 
 type metadataRequest struct {
 	Key     string `json:"key"`
-	Version uint64 `json:"version"` // that the caller knows
+	Version uint64 `json:"version"` // version that the caller knows
 }
 
 type metadataAnswer struct {

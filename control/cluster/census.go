@@ -76,7 +76,8 @@ func (c *censuses) lookUp(id uint32, l group.Load) (v placement.Verdict, due boo
 	}
 	v = last.Verdict(l.Streams)
 	if !sizeOf(last.load).Near(sizeOf(l)) || time.Since(last.at) > censusAge {
-		return placement.Verdict{DominantKey: v.DominantKey}, true // good enough for the status, but not for a split
+		// The last census is good enough for the status, but not for a split.
+		return placement.Verdict{DominantKey: v.DominantKey}, true
 	}
 	return v, false
 }

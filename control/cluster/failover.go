@@ -27,10 +27,11 @@ type failover struct {
 	log       *slog.Logger
 	links     *transport.Transport
 	memory    *rollback.Memory // what other members have acknowledged
-	check     rollback.Check   // of this directory
+	check     rollback.Check   // rollback check of this directory
 	elections *election.Elections
-	node      *node.Node      // nil until run
-	crashed   func(id string) // called for a member that has exited without transferring its leaderships
+	node      *node.Node // nil until run
+	// crashed is called for a member that has exited without transferring its leaderships.
+	crashed func(id string)
 }
 
 func openFailover(d *datadir.Directory, members func() membership.List, log *slog.Logger) (*failover, error) {

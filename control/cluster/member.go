@@ -53,11 +53,12 @@ import (
 // Options configure a member. Dial, TLS, EdgeKeys, CheckStore, Tracer and Violations are optional.
 type Options struct {
 	Directory *datadir.Directory // claimed by the caller, who also closes it
-	Address   string             // to listen at for other nodes
+	Address   string             // listen address for other nodes
 	Peers     map[string]string  // addresses by node id, used until there is a member list
-	Groups    int                // of a new cluster
+	Groups    int                // number of groups in a new cluster
 	PerNode   func() int         // returns placement.Input.PerNode; may be nil
-	Transit   int64              // bytes of memory for large entries from other nodes, and half as many for calls; 0: no limit
+	// Transit is the number of bytes of memory for large entries from other nodes, and half as many for calls; 0: no limit.
+	Transit int64
 
 	Listen func(address string) (net.Listener, error)
 	Dial   func(ctx context.Context, address string) (net.Conn, error)
@@ -71,7 +72,8 @@ type Options struct {
 	Traits       func() membership.Traits
 	SharedStore  bool          // cold objects go to a store that other members can share
 	ReplaceAfter time.Duration // how long a member may be silent before others get its groups
-	EdgeKeys     []string      // shared metadata that edges may read, besides slots and bucket settings
+	// EdgeKeys is the shared metadata that edges may read, besides slots and bucket settings.
+	EdgeKeys []string
 
 	CheckStore func(context.Context) error // see bootstrap.Bootstrap
 
@@ -107,9 +109,10 @@ type Member struct {
 	watchdog   *watchdog.Watchdog                    // nil until Watch
 	reconciler atomic.Pointer[reconciler.Reconciler] // nil until Start
 	store      atomic.Pointer[fence.IdentityLoader]  // nil until Start
-	refusedAt  atomic.Pointer[time.Time]             // when the others began to refuse this node; nil unless they do
+	// refusedAt is when the others began to refuse this node; nil unless they do.
+	refusedAt atomic.Pointer[time.Time]
 
-	ctx     context.Context // of the loops
+	ctx     context.Context // context of the background loops
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }

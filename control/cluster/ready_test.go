@@ -22,7 +22,7 @@ func TestRefusalsThatMakeAMemberUnready(t *testing.T) {
 		members.Members = append(members.Members, membership.Member{ID: fmt.Sprint(i), State: state})
 	}
 	for name, test := range map[string]struct {
-		peers   []links // in the order of members
+		peers   []links // links of each member, in order
 		unready bool
 	}{
 		"alone":                          {nil, false},

@@ -90,7 +90,8 @@ func (r *Roster) initialList() membership.List {
 	id := r.directory.Identity()
 	l, err := membership.First(id.Cluster, id.Groups, initialMembers, time.Now())
 	if err != nil {
-		r.log.Error("cluster: first member list", "error", err) // membership.Decide has validated the initial members
+		// membership.Decide has validated the initial members.
+		r.log.Error("cluster: first member list", "error", err)
 	}
 	return l.Invite(listed(r.peers), time.Now())
 }

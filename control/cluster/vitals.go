@@ -27,7 +27,8 @@ func (m *Member) Watch(n *node.Node, o watchdog.Options) *watchdog.Watchdog {
 		return json.Marshal(w.Vitals(from, poll))
 	}
 	m.Links.Handle(rpc.Vitals, func(_ context.Context, from string, payload []byte) ([]byte, error) { return answer(from, payload) })
-	m.Links.HandleInline(rpc.Vitals, func(from string, payload []byte) ([]byte, bool) { // the caller measures the round trip
+	// Answer inline, because the caller measures the round trip.
+	m.Links.HandleInline(rpc.Vitals, func(from string, payload []byte) ([]byte, bool) {
 		vitals, err := answer(from, payload)
 		return vitals, err == nil
 	})

@@ -33,7 +33,7 @@ const (
 
 	maxQueued     = 1 << 14                // changes that wait for one node, or for the edges
 	listenTimeout = time.Minute            // a node repeats Listen every 10 s
-	changesPause  = 100 * time.Millisecond // between two calls of Changes
+	changesPause  = 100 * time.Millisecond // pause between two calls of Changes
 	noticeEvery   = 250 * time.Millisecond
 	noticeBatch   = 128 // deletions in a notice
 )
@@ -44,7 +44,7 @@ type listenRequest struct {
 }
 
 type changedPaths struct {
-	Paths []string `json:"paths,omitempty"` // in the built-in bucket
+	Paths []string `json:"paths,omitempty"` // paths in the built-in bucket
 	Lost  bool     `json:"lost,omitempty"`  // others may have changed too
 }
 
@@ -74,7 +74,8 @@ func NodeSync(call Sync, f *feed.Feed, calls rpc.Caller, mux rpc.Mux) Sync {
 		}
 		return rpc.None{}, nil
 	})
-	var unanswered sync.Map // nodes whose last answer was lost. It may have been false, which they say only once
+	// unanswered holds the nodes whose last answer was lost. It may have been false, which they say only once.
+	var unanswered sync.Map
 	return orElse(call, func(ctx context.Context, node string) {
 		known, err := listenCall.Ask(ctx, calls, node, listenRequest{1, []uint64{xxhash.Sum64String("")}})
 		if err != nil {
@@ -97,7 +98,7 @@ type FeedServer struct {
 	Feed           *feed.Feed
 	Node           feed.Node
 	Peers          func() []string // the other nodes
-	FeatureVersion func() uint64   // of the cluster
+	FeatureVersion func() uint64   // returns the cluster's feature version
 	Calls          rpc.Caller
 	Mux            rpc.Mux
 	Bus            interface {

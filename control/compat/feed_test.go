@@ -51,7 +51,7 @@ type earlier struct {
 	handlers map[rpc.Method]rpc.Handler
 	sent     []string
 	notices  [][]byte
-	answer   string // to every call; "" fails it
+	answer   string // response to every call; "" fails it
 	edge     bool
 	leads    bool
 }

@@ -129,7 +129,8 @@ var files embed.FS
 // newAssets serves styles and scripts. Browsers cache them and revalidate by ETag.
 func newAssets() http.Handler {
 	tags := make(map[string]string)
-	_ = fs.WalkDir(files, "assets", func(path string, _ fs.DirEntry, _ error) error { // an embed.FS has no errors
+	// An embed.FS has no errors.
+	_ = fs.WalkDir(files, "assets", func(path string, _ fs.DirEntry, _ error) error {
 		if content, err := files.ReadFile(path); err == nil {
 			sum := sha256.Sum256(content)
 			tags[Root+path] = `"` + base64.RawURLEncoding.EncodeToString(sum[:12]) + `"`

@@ -20,7 +20,8 @@ func (c *Console) serveData(w http.ResponseWriter, r *http.Request) {
 		problem.Write(w, problem.Problem{Status: http.StatusForbidden, Code: "console-only", Detail: "only the pages of the console may use this address"})
 		return
 	}
-	w.Header().Set("Vary", "Cookie") // the cookie holds the credential, so a cached response must not reach the next user
+	// The cookie holds the credential, so a cached response must not reach the next user.
+	w.Header().Set("Vary", "Cookie")
 	http.StripPrefix(dataRoot, c.Streams).ServeHTTP(w, r)
 }
 
@@ -92,7 +93,8 @@ func (c *Console) send(r *http.Request, method, path string, query url.Values, h
 
 // request returns a request for the public protocol, with the credential of r.
 func request(r *http.Request, method, path string, query url.Values, header http.Header) *http.Request {
-	asked, _ := http.NewRequestWithContext(r.Context(), method, path+"?"+query.Encode(), http.NoBody) // the path is encoded
+	// This cannot fail, because the path is encoded.
+	asked, _ := http.NewRequestWithContext(r.Context(), method, path+"?"+query.Encode(), http.NoBody)
 	asked.RequestURI, asked.Host, asked.RemoteAddr, asked.TLS = asked.URL.RequestURI(), r.Host, r.RemoteAddr, r.TLS
 	maps.Copy(asked.Header, header)
 	if credential := r.Header["Authorization"]; credential != nil {

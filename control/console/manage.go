@@ -52,7 +52,8 @@ func (c *Console) create(w http.ResponseWriter, r *http.Request) {
 		c.renderNotice(w, r, http.StatusBadRequest, "No stream was created", h.P(g.Text("The form is invalid, or larger than 16 KiB.")))
 		return
 	}
-	contentType := strings.Trim(r.PostFormValue("type"), " \t") // as an HTTP parser does; the protocol's handler validates it
+	// Trim the value as an HTTP parser does; the protocol's handler validates it.
+	contentType := strings.Trim(r.PostFormValue("type"), " \t")
 	header := http.Header{"Content-Type": {contentType}, "If-None-Match": {"*"}}
 	if title := r.PostFormValue("title"); title != "" {
 		header.Set("Stream-Attrs", titleAttributes(title))

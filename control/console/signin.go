@@ -48,7 +48,8 @@ func (c *Console) signIn(w http.ResponseWriter, r *http.Request) {
 
 // returnPage returns the URL to redirect to after signing in.
 func returnPage(r *http.Request) string {
-	if r.URL.Path != Root+"sign-in" && r.Method == http.MethodPost { // a form's action cannot be fetched with GET
+	if r.URL.Path != Root+"sign-in" && r.Method == http.MethodPost {
+		// A form's action cannot be fetched with GET.
 		return searchOf(r).link()
 	}
 	if r.URL.Path != Root+"sign-in" {

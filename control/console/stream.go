@@ -19,10 +19,10 @@ type streamInfo struct {
 	title                   string
 	contentType             string
 	tail                    string // offset
-	legacy                  bool   // its offsets have the position in their second half
+	legacy                  bool   // offsets have the position in their second half
 	closed                  bool
 	expires                 string // "" for never
-	numbered                bool   // its messages have numbers
+	numbered                bool   // messages have record numbers
 	messages, covered       int64  // retained messages; bytes before its snapshot
 	fork                    g.Node // facts about its source; nil if none is known
 }

@@ -167,7 +167,7 @@ type listedStream struct {
 	Size        int64  `json:"size"` // in bytes
 	CreatedMS   int64  `json:"created_at_ms"`
 	title       string
-	stored      int64 // with its snapshot, its fold and what forks keep of it; 0 if unknown
+	stored      int64 // size including snapshot, fold and what forks keep; 0 if unknown
 }
 
 func (l *listedStream) created() time.Time { return time.UnixMilli(l.CreatedMS) }

@@ -18,7 +18,8 @@ import (
 type selection struct {
 	bucket, id string
 	failing    bool
-	page       int // from 0. The order changes while workers run, so a cursor would be no more stable
+	// page counts from 0. The order changes while workers run, so a cursor would be no more stable.
+	page int
 }
 
 func (s selection) link() string {

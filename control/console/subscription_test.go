@@ -82,8 +82,9 @@ func TestASubscriptionShowsItsPendingStreamsOldestFirst(t *testing.T) {
 
 func TestASubscriptionSaysWhyItListsNoStreams(t *testing.T) {
 	for document, want := range map[string]string{
-		`{"streams":[{"path":"a"}],"backlog":{"streams":0}}`:                           "No stream is pending",
-		`{"streams":[{"path":"a"}],"backlog":{"streams":1}}`:                           "not known", // from release 0.5
+		`{"streams":[{"path":"a"}],"backlog":{"streams":0}}`: "No stream is pending",
+		// This response is from release 0.5.
+		`{"streams":[{"path":"a"}],"backlog":{"streams":1}}`:                           "not known",
 		`{"streams":[{"path":"a"}]}`:                                                   "not known",
 		`{"streams":[{"path":"a","pending_since":"2026-01-01T11:00:00Z"}]}`:            "No stream is failing",
 		`{"type":"webhook","status":"failed","failure":{"message":"it answered 413"}}`: "failed: it answered 413",

@@ -47,12 +47,13 @@ type Node struct {
 	Replicas  Replicas
 	Leaders   Leaders
 	Directory Directory
-	Health    func() placement.Health // as the watchdog sees it
-	Audit     audit.Options           // without Every and Log
-	Obstacles func() []string         // the documents in the store that would stop the next start; optional
-	Interval  time.Duration           // between checkpoints
+	Health    func() placement.Health // returns the health as the watchdog sees it
+	Audit     audit.Options           // audit options, without Every and Log
+	// Obstacles returns the documents in the store that would stop the next start; optional.
+	Obstacles func() []string
+	Interval  time.Duration // time between checkpoints
 
-	AutomaticBackups func() int64 // of the groups that the node leads
+	AutomaticBackups func() int64 // counts automatic backups in groups that the node leads
 	HeartbeatFailing func() bool  // see heartbeat.Reporter.Failing
 }
 
@@ -159,7 +160,8 @@ func (m *Monitor) describeStore(h *placement.Health, s observed.Status) {
 		text := s.Failure.Error()
 		h.Store, h.FailingSince = placement.StoreFailing, s.Since.UTC().Truncate(time.Second)
 		h.StoreError = strings.ToValidUTF8(text[:min(len(text), maxStoreError)], "")
-	case s.Recovering && (!s.Verified || !m.needsStoreCheck()): // a long probation must not keep it from taking over
+	case s.Recovering && (!s.Verified || !m.needsStoreCheck()):
+		// A long probation must not keep the node from taking over.
 		h.Store = placement.StoreRecovering
 	case s.Verified:
 		h.Store = placement.StoreVerified

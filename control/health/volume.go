@@ -61,7 +61,7 @@ func FitVolume(d Disk, dir string, s Sizes) (Sizes, error) {
 		return s, fmt.Errorf("the volume of %s has %d MiB and needs at least %d: choose another --data",
 			dir, volume>>20, segmentShare*minSegment>>20)
 	}
-	segments := volume / segmentShare // of all shards
+	segments := volume / segmentShare // total for all shards
 	return Sizes{
 		SegmentBytes: min(s.SegmentBytes, segments/minSegment*minSegment),
 		HotBytes:     min(s.HotBytes, volume/hotShare),

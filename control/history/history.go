@@ -25,7 +25,8 @@ const Call = rpc.JSON[rpc.None, []Sample](rpc.History)
 
 // Sample describes the appends that completed in one interval.
 type Sample struct {
-	Age     time.Duration `json:"age"`    // of the interval's end; relative, because the clocks of servers differ
+	// Age is the time since the interval's end. It is relative, because the clocks of servers differ.
+	Age     time.Duration `json:"age"`
 	Length  time.Duration `json:"length"` // longer than usual if the process was paused
 	Appends uint64        `json:"appends"`
 	P50     time.Duration `json:"p50,omitempty"` // meaningless without appends

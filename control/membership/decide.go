@@ -11,11 +11,14 @@ type Action int
 
 // The actions.
 const (
-	Wait      Action = iota // ask the peers again after a pause; Reason says for what
-	Bootstrap               // persist the cluster and its initial members, then start the groups with those as voters
-	Join                    // ask a member to record this disk in the member list (List.Join), then ask again
-	Proceed                 // store Cluster, if it is new, and let the leaders add this node to their groups
-	Refuse                  // exit with Reason
+	Wait Action = iota // ask the peers again after a pause; Reason says for what
+	// Bootstrap means: persist the cluster and its initial members, then start the groups with those as voters.
+	Bootstrap
+	// Join means: ask a member to record this disk in the member list (List.Join), then ask again.
+	Join
+	// Proceed means: store Cluster, if it is new, and let the leaders add this node to their groups.
+	Proceed
+	Refuse // exit with Reason
 )
 
 func (a Action) String() string {
@@ -25,10 +28,10 @@ func (a Action) String() string {
 // Decision is what a starting node does next. It must be persisted before it is acted on, so that a crash leads to the same decision.
 type Decision struct {
 	Do             Action
-	Reason         string          // for the log, or of the refusal
-	Cluster        string          // for Bootstrap, Join and Proceed
-	Groups         int             // of the cluster; for Bootstrap, Join and Proceed
-	InitialMembers []InitialMember // for Bootstrap
+	Reason         string          // text for the log, or the reason for a refusal
+	Cluster        string          // cluster id for Bootstrap, Join and Proceed
+	Groups         int             // number of groups, for Bootstrap, Join and Proceed
+	InitialMembers []InitialMember // set for Bootstrap
 	// Provisional marks a refusal that a silent peer may overrule, because it may have a newer member list.
 	Provisional bool
 }
@@ -73,7 +76,8 @@ func bootstrapTogether(self Hello, answers map[string]Hello) Decision {
 	case !self.listsItself():
 		return waiting("no cluster to join yet: its own --peers do not name node %s, so it founds none", self.Node)
 	}
-	for _, p := range self.others() { // first, because the settings of empty nodes do not matter then
+	// This comes first, because the settings of empty nodes do not matter then.
+	for _, p := range self.others() {
 		switch {
 		case answers[p.ID].Empty:
 		case self.Empty:

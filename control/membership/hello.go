@@ -32,12 +32,13 @@ type Hello struct {
 	Address string `json:"address"` // where the others reach it
 	Disk    string `json:"disk"`
 	Cluster string `json:"cluster,omitempty"`
-	Groups  int    `json:"groups"` // of its cluster, or of the one that it would bootstrap
-	Empty   bool   `json:"empty"`  // its directory has never held a stream
+	Groups  int    `json:"groups"` // group count of its cluster, or of one it would bootstrap
+	Empty   bool   `json:"empty"`  // the node's directory has never held a stream
 	Traits
 
-	Peers          []Peer          `json:"peers,omitempty"`       // that it was started with
-	InitialMembers []InitialMember `json:"founders,omitempty"`    // of its cluster, if it is one of them
+	Peers []Peer `json:"peers,omitempty"` // peers given at startup
+	// InitialMembers lists the initial members of the node's cluster, if the node is one of them.
+	InitialMembers []InitialMember `json:"founders,omitempty"`
 	List           *List           `json:"member_list,omitempty"` // the newest that it knows
 	// Placement is the newest placement that the node knows, as package placement encodes it.
 	Placement json.RawMessage `json:"placement,omitempty"`

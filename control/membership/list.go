@@ -37,10 +37,10 @@ type State string
 
 // The states of a member.
 const (
-	Joining  State = "joining"  // to become a voter of its groups
-	Active   State = "active"   // has its groups, or is getting them, and may lead
+	Joining  State = "joining"  // the member is to become a voter of its groups
+	Active   State = "active"   // the member has or is getting its groups, and may lead
 	Draining State = "draining" // votes and leads nothing
-	Leaving  State = "leaving"  // to be taken out of its groups
+	Leaving  State = "leaving"  // the member is to be removed from its groups
 )
 
 // Limits of a member list.
@@ -56,7 +56,7 @@ type Member struct {
 	// Disk is the data directory id; it is empty until the node has joined.
 	Disk      string     `json:"disk,omitempty"`
 	State     State      `json:"state"`
-	Since     time.Time  `json:"since"` // of the state
+	Since     time.Time  `json:"since"` // when the member entered State
 	Successor *Successor `json:"successor,omitempty"`
 	Traits
 }
@@ -71,7 +71,7 @@ type List struct {
 	Cluster string   `json:"cluster"`
 	Groups  int      `json:"groups"`
 	Version uint64   `json:"version"` // grows by one with each change; 0 is no list
-	Members []Member `json:"members"` // by id
+	Members []Member `json:"members"` // sorted by id
 	// Compress says that the cluster was created by a release that reads compressed cold objects. So it has never had
 	// edges or Lambda functions that cannot.
 	Compress bool `json:"compress,omitempty"`
@@ -309,7 +309,7 @@ func (r List) validate() error {
 	case len(r.Members) > MaxMembers:
 		return refuse(ErrFull, "a cluster has at most %d members, those that leave included", MaxMembers)
 	}
-	owner := make(map[string]string) // of an address or an id
+	owner := make(map[string]string) // by address or id
 	for _, m := range r.Members {
 		if err := m.validate(); err != nil {
 			return err

@@ -8,8 +8,8 @@ import (
 
 // Traits are the properties that a node publishes in the member list. They determine which groups it can hold.
 type Traits struct {
-	Zone  string `json:"zone,omitempty"`  // its failure domain, "" if that is not known
-	Store string `json:"store,omitempty"` // its shareable object store; "" for its own disk
+	Zone  string `json:"zone,omitempty"`  // failure domain; "" if unknown
+	Store string `json:"store,omitempty"` // shareable object store; "" for the node's own disk
 	// Replicas is the configured number of replicas per group. It is 0 if the node's release puts every group on every member.
 	Replicas int `json:"replicas,omitempty"`
 	// Splits is true if the node's release supports splits.

@@ -26,7 +26,8 @@ type balancer struct {
 // does not start it again.
 type thresholds struct {
 	deviation float64 // a node is imbalanced if it is off its target by more than this fraction
-	minGain   float64 // a move must reduce the squared deviations by more than this, per unit of moved load
+	// minGain is a threshold: a move must reduce the squared deviations by more than this, per unit of moved load.
+	minGain float64
 }
 
 func (p *planner) balance() {

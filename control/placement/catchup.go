@@ -42,7 +42,8 @@ func (g *Group) compare(logs map[string]Log) {
 	g.Lag = make(map[string]uint64, len(logs))
 	for id, l := range logs {
 		g.Committed = max(g.Committed, l.Applied) // the leadership may have moved
-		if l.Last > 0 {                           // an empty log means that this replica has received nothing from the leader yet
+		// An empty log means that this replica has received nothing from the leader yet.
+		if l.Last > 0 {
 			g.Lag[id] = max(behind(l.Last, leader.Last), behind(l.Applied, leader.Applied))
 		}
 	}

@@ -12,10 +12,12 @@ type Condition struct {
 	DiskStall int64 `json:"disk_stall_seconds,omitempty"`
 	// Suspended means that the disk has stalled while that of another member works, or that there is no other member.
 	// The node is not ready, and does not count towards quorums.
-	Suspended    bool   `json:"suspended,omitempty"`
-	DiskPressure bool   `json:"disk_pressure,omitempty"`
-	Slow         string `json:"slow,omitempty"`      // how it is slower than most other members; "" if it is not
-	Probation    bool   `json:"probation,omitempty"` // it was suspended or slow until recently, keeps restarting, or is Unreliable
+	Suspended    bool `json:"suspended,omitempty"`
+	DiskPressure bool `json:"disk_pressure,omitempty"`
+	// Slow says how the member is slower than most others; "" if it is not.
+	Slow string `json:"slow,omitempty"`
+	// Probation means that the member was suspended or slow until recently, keeps restarting, or is Unreliable.
+	Probation bool `json:"probation,omitempty"`
 	// Unreliable says how it has failed to take or keep leaderships, while it is on probation for that. Release 0.5 ignores it.
 	Unreliable string `json:"unreliable,omitempty"`
 }
@@ -61,7 +63,8 @@ func (h Health) Notes() (notes []string) {
 	if h.Store == StoreFailing || h.Store == StoreRecovering {
 		notes = append(notes, "object store "+string(h.Store))
 	}
-	if h.AutomaticBackups > 0 { // no problem, because scripts wait for a healthy status after a restore
+	if h.AutomaticBackups > 0 {
+		// This is only a note, because scripts wait for a healthy status after a restore.
 		notes = append(notes, "an automatic backup keeps old objects: see ursula ctl backup list")
 	}
 	return notes

@@ -15,9 +15,10 @@ type Health struct {
 	CutOff    bool `json:"-"`
 	Condition `json:"condition,omitzero"`
 
-	Store        StoreState `json:"store,omitempty"`
-	StoreError   string     `json:"store_error,omitempty"`  // the latest error, while the store is failing
-	FailingSince time.Time  `json:"failing_since,omitzero"` // start of the current failure
+	Store StoreState `json:"store,omitempty"`
+	// StoreError is the latest error, while the store is failing.
+	StoreError   string    `json:"store_error,omitempty"`
+	FailingSince time.Time `json:"failing_since,omitzero"` // start of the current failure
 
 	// Lag is the age in seconds of the oldest change that is not yet in the object store. It covers the groups that
 	// this member leads. It also covers the groups for which this member has a replica but knows no leader, because no
@@ -27,9 +28,12 @@ type Health struct {
 	Lag      int64 `json:"store_lag_seconds"`
 	LagLimit int64 `json:"store_lag_limit_seconds,omitempty"`
 
-	MissingObjects Damage      `json:"missing_objects,omitzero"` // cold objects that streams need but are missing or damaged
-	DamagedRoots   Damage      `json:"damaged_roots,omitzero"`   // damaged or missing objects that describe checkpoints
-	Certificate    Certificate `json:"certificate,omitzero"`     // the certificate that needs attention first
+	// MissingObjects describes the cold objects that streams need but are missing or damaged.
+	MissingObjects Damage `json:"missing_objects,omitzero"`
+	// DamagedRoots covers the damaged or missing objects that describe checkpoints.
+	DamagedRoots Damage `json:"damaged_roots,omitzero"`
+	// Certificate is the certificate that needs attention first.
+	Certificate Certificate `json:"certificate,omitzero"`
 
 	// AutomaticBackups counts the backups that a loss or a restore has left in the groups that this member leads.
 	AutomaticBackups int64 `json:"automatic_backups,omitempty"`
@@ -65,9 +69,10 @@ type StoreState string
 
 // The states of an object store.
 const (
-	StoreOK         StoreState = "ok"         // no failure is known
-	StoreVerified   StoreState = "verified"   // it has just accepted a write
-	StoreFailing    StoreState = "failing"    // requests have failed for some seconds, or many of them fail
+	StoreOK       StoreState = "ok"       // no failure is known
+	StoreVerified StoreState = "verified" // the store has just accepted a write
+	// StoreFailing means that requests have failed for some seconds, or many of them fail.
+	StoreFailing    StoreState = "failing"
 	StoreRecovering StoreState = "recovering" // requests succeed again, but failed until recently
 )
 
@@ -79,10 +84,11 @@ type Damage struct {
 
 // Certificate is a certificate that a server depends on.
 type Certificate struct {
-	Use      string    `json:"use"` // "clients" or "cluster"
-	Subject  string    `json:"subject"`
-	Expires  time.Time `json:"expires"`
-	Expiring bool      `json:"expiring,omitempty"` // it has expired, or should have been renewed by now
+	Use     string    `json:"use"` // "clients" or "cluster"
+	Subject string    `json:"subject"`
+	Expires time.Time `json:"expires"`
+	// Expiring means that the certificate has expired, or should have been renewed by now.
+	Expiring bool `json:"expiring,omitempty"`
 }
 
 // Late reports whether checkpoints are overdue.
@@ -91,8 +97,9 @@ func (h Health) Late() bool { return h.LagLimit > 0 && h.Lag > h.LagLimit }
 // Stored says how much of a group's Raft log is reflected in the object store, and how old the first change after that
 // point is.
 type Stored struct {
-	Index  uint64 `json:"index"`            // all changes up to this log index are stored
-	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
+	Index uint64 `json:"index"` // all changes up to this log index are stored
+	// Oldest is the time of the first later change in Unix milliseconds, 0 for none.
+	Oldest int64 `json:"oldest,omitempty"`
 }
 
 // Avoided reports whether a member should not be made a leader because its access to the shared object store is failing

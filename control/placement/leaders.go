@@ -91,9 +91,10 @@ func (p *movePlanner) balance() {
 // leaderBalancer evens out leaderships. It refers to members by their index in the eligible slice.
 type leaderBalancer struct {
 	*movePlanner
-	eligible []string     // members that may lead
-	groups   [][][]*Group // groups[i][j] lists the groups that member i leads and member j could lead
-	moved    map[uint32]bool
+	eligible []string // members that may lead
+	// groups[i][j] lists the groups that member i leads and member j could lead.
+	groups [][][]*Group
+	moved  map[uint32]bool
 }
 
 func newBalancer(p *movePlanner) *leaderBalancer {

@@ -17,7 +17,7 @@ type Hold int
 const (
 	HoldNone    Hold = iota
 	HoldBalance      // transfers that only even out the leaderships
-	HoldSlow         // also those away from a slow or unreliable leader
+	HoldSlow         // transfers away from a slow or unreliable leader
 )
 
 // LongWork follows the long work of each group across its leaders, because each new one has to start that again.
@@ -31,7 +31,7 @@ type LongWork struct{ groups map[uint32]work }
 type work struct {
 	leader string
 	began  time.Time     // when that leader first reported the work; zero if it has not
-	paused time.Time     // since when no leader reports it; zero while one does
+	paused time.Time     // when leaders stopped reporting the work; zero while one reports it
 	lost   time.Duration // the attempts of earlier leaders
 }
 
@@ -42,7 +42,8 @@ func (l *LongWork) Observe(groups []Group, now time.Time) {
 	}
 	for i, g := range groups {
 		w, known := l.groups[g.ID]
-		if !g.LeaderReported || !known && !g.Load.Busy { // an overloaded leader misses polls, which says nothing about its work
+		if !g.LeaderReported || !known && !g.Load.Busy {
+			// An overloaded leader misses polls, which says nothing about its work.
 			continue
 		}
 		w.observe(g, now)

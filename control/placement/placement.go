@@ -12,8 +12,9 @@ import (
 
 // Placement is the target replica set of each group. Copies share the slices, which must not be modified.
 type Placement struct {
-	Version uint64     // incremented by each change; 0 if no placement is stored yet
-	Groups  [][]string // node ids by group, sorted by membership.CompareIDs; nil if every member has every group
+	Version uint64 // incremented by each change; 0 if no placement is stored yet
+	// Groups holds the node ids by group, sorted by membership.CompareIDs; nil if every member has every group.
+	Groups [][]string
 }
 
 // Of returns the target replica set of the group, or all the given members if the placement has no replica sets (every

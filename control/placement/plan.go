@@ -59,7 +59,8 @@ func Extend(v Input, current Placement) Placement {
 func (v Input) initialSets() (initialSets [][]string) {
 	staying := 0
 	for _, n := range v.Nodes {
-		if n.State != membership.Leaving && (n.Ready || n.State != membership.Joining) { // an unreachable joining node may never start
+		// An unreachable joining node may never start.
+		if n.State != membership.Leaving && (n.Ready || n.State != membership.Joining) {
 			staying++
 		}
 	}
@@ -102,7 +103,7 @@ type Input struct {
 	Groups   []GroupLoad
 
 	Splitting      bool   // a split is in progress
-	FeatureVersion uint64 // of the cluster
+	FeatureVersion uint64 // the cluster's feature version
 }
 
 // Node is a member as Plan sees it.
@@ -111,22 +112,22 @@ type Node struct {
 	Zone  string // failure domain, "" if it is not known
 	State membership.State
 	Ready bool // reachable
-	Full  bool // has no free space for more groups
+	Full  bool // the node has no free space for more groups
 	Gone  bool // unreachable for so long that its groups should be reassigned
 }
 
 // GroupLoad is a group as its leader reports it. Bytes, Streams and Appends are for one replica, not summed over all.
 type GroupLoad struct {
 	ID      uint32
-	Settled bool     // its latest Raft configuration is committed
+	Settled bool     // the latest Raft configuration is committed
 	Voters  []string // nil if the leader is unreachable
 	Slots   int      // number of slots that the group owns; 0 if it holds no streams
 	Bytes   int64    // total size of its streams
 	Streams int64
-	Appends float64 // per second, averaged over about an hour
+	Appends float64 // appends per second, averaged over about an hour
 
-	EntryBytes  int64 // as in Verdict
-	Indivisible bool  // as in Group
+	EntryBytes  int64 // see Verdict.EntryBytes
+	Indivisible bool  // see Group.Indivisible
 	// KeepWhole rules out a split for size, because that would not divide the group, or its leader does not know yet.
 	KeepWhole bool
 }
@@ -239,8 +240,9 @@ const noIndex = -1
 // exchange describes replacing one node (out) by another (in) in a group's replica set, and the effects of doing so.
 type exchange struct {
 	group, out, in int
-	crowding       int     // change in the number of replica pairs that share a zone
-	cost           float64 // change in the imbalance of the nodes' loads (squared deviations); negative is better
+	crowding       int // change in the number of replica pairs that share a zone
+	// cost is the change in the imbalance of the nodes' loads (squared deviations); negative is better.
+	cost float64
 }
 
 func (x exchange) better(than exchange) bool {

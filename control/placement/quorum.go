@@ -15,8 +15,9 @@ const TolerantVoters = 3
 // member must not be reported as ready, because it does not yet help its groups to reach a quorum. Restarting another
 // member at that time could leave a group without a quorum.
 type Startup struct {
-	Member  string
-	NewDisk bool // it started with an empty data directory, so it may have lost a replica of any group
+	Member string
+	// NewDisk means that the member started with an empty data directory, so it may have lost a replica of any group.
+	NewDisk bool
 
 	caughtUp map[uint32]bool // by group, as of the last view in which the group had a leader
 }
@@ -61,7 +62,8 @@ func (s *Startup) Pending(v View, replicas int) string {
 		return fmt.Sprintf("joining the cluster: a voter of %d of %d groups", votes, len(v.Groups))
 	case short > 0:
 		return fmt.Sprintf("waiting for %d under-replicated groups to get their voters", short)
-	case behind > 0 && self.Health.Unfit == "" && self.Health.Slow == "": // a full or slow member may never catch up, but forwards requests
+	case behind > 0 && self.Health.Unfit == "" && self.Health.Slow == "":
+		// A full or slow member is exempt: it may never catch up, but forwards requests.
 		return fmt.Sprintf("catching up in %d of %d groups", behind, votes)
 	}
 	return ""

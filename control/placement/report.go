@@ -13,7 +13,7 @@ type Replica struct {
 	Leads    bool   // this node is the leader and serves requests
 	Term     uint64
 	Settled  bool     // this node leads, and the latest configuration is committed
-	Voters   []string // in the latest configuration
+	Voters   []string // voters in the latest configuration
 	Learners []string
 	Last     uint64 // index of the newest log entry
 	Applied  uint64 // index of the newest command applied
@@ -28,36 +28,41 @@ type Replica struct {
 type Load struct {
 	Bytes   int64   `json:"b,omitempty"` // total size of its streams, hot and cold
 	Streams int64   `json:"c,omitempty"`
-	Appends float64 `json:"w,omitempty"` // per second, averaged over about an hour
+	Appends float64 `json:"w,omitempty"` // appends per second, averaged over about an hour
 
-	Unflushed int64 `json:"u,omitempty"` // bytes that each replica holds in memory; releases up to 0.4 do not report them
+	// Unflushed is the number of bytes that each replica holds in memory; releases up to 0.4 do not report them.
+	Unflushed int64 `json:"u,omitempty"`
 
 	// Busy means that the leader sends a Raft snapshot, or writes a long checkpoint or backup, which a successor would
 	// have to start again. Releases up to 0.7 do not report it.
 	Busy bool `json:"j,omitempty"`
 
-	Verdict // from feature.LargeGroups on
+	Verdict // reported from feature.LargeGroups on
 }
 
 // Report is the state that a node reports to the other members.
 type Report struct {
-	MemberList uint64   `json:"member_list"`         // version of the member list that it uses, 0 for none
-	Placement  uint64   `json:"placement,omitempty"` // version of the placement that it uses, 0 for none
-	Unserved   int      `json:"unserved,omitempty"`  // number of groups whose leader was unreachable in its last poll
-	Cold       Cold     `json:"cold,omitzero"`       // whether it can read all the cold objects that it needs
-	Bill       Bill     `json:"bill,omitzero"`       // its object store usage
-	Volume     Volume   `json:"volume,omitzero"`
-	Health     Health   `json:"health,omitzero"`
-	Features   Features `json:"features,omitzero"`
-	Logs       []Log    `json:"logs"`          // log positions of its replicas
-	Led        []Led    `json:"led,omitempty"` // the groups that it leads
+	// MemberList is the version of the node's member list, 0 for none.
+	MemberList uint64 `json:"member_list"`
+	Placement  uint64 `json:"placement,omitempty"` // placement version in use, 0 for none
+	// Unserved is the number of groups whose leader was unreachable in the node's last poll.
+	Unserved int `json:"unserved,omitempty"`
+	// Cold says whether the node can read all the cold objects that it needs.
+	Cold     Cold     `json:"cold,omitzero"`
+	Bill     Bill     `json:"bill,omitzero"` // the node's object store usage
+	Volume   Volume   `json:"volume,omitzero"`
+	Health   Health   `json:"health,omitzero"`
+	Features Features `json:"features,omitzero"`
+	Logs     []Log    `json:"logs"`          // log positions of its replicas
+	Led      []Led    `json:"led,omitempty"` // the groups that it leads
 }
 
 // Features holds the highest feature version that a member's running process supports, and the version recorded in the
 // member's data directory. Releases up to 0.3 report neither.
 type Features struct {
 	Supported uint64 `json:"supported"`
-	Recorded  uint64 `json:"recorded,omitempty"` // releases that do not support this version refuse to open the directory
+	// Recorded is the directory's feature version. Releases that do not support it refuse to open the directory.
+	Recorded uint64 `json:"recorded,omitempty"`
 }
 
 // Log says how far a replica has got in its group's Raft log. Last is the index of the last entry that it has, and
@@ -143,12 +148,14 @@ func DecodeReport(data []byte) (Report, error) {
 //
 // The zero value describes a node that keeps its own copies and lacks none.
 type Cold struct {
-	Unseen  int64 `json:"unseen,omitempty"`  // number of groups whose objects the node has not checked yet
+	// Unseen is the number of groups whose objects the node has not checked yet.
+	Unseen  int64 `json:"unseen,omitempty"`
 	Missing int64 `json:"missing,omitempty"` // objects that it lacks
-	Lost    int64 `json:"lost,omitempty"`    // those of the missing objects that no member has; Complete ignores them
+	// Lost counts the missing objects that no member has; Complete ignores them.
+	Lost int64 `json:"lost,omitempty"`
 
-	Store  string `json:"store,omitempty"`  // the shared object store that it uses; "" for its own disk
-	Moving bool   `json:"moving,omitempty"` // it is still migrating objects to Store
+	Store  string `json:"store,omitempty"`  // shared object store in use; "" for its own disk
+	Moving bool   `json:"moving,omitempty"` // the node is still migrating objects to Store
 }
 
 // Complete reports whether the node has every cold object that is still obtainable.

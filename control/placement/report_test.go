@@ -69,7 +69,8 @@ func TestAViewIsPutTogetherFromReports(t *testing.T) {
 		"2": {Health: placement.Health{Unfit: "disk is full"},
 			Logs: []placement.Log{{Group: 0, Last: 98, Applied: 60}, {Group: 1, Last: 9, Applied: 9}},
 			Led: []placement.Led{{Group: 1, Term: 2, Settled: true, Voters: []string{"2"}},
-				{Group: 0, Term: 2, Settled: true, Voters: []string{"2"}}}}, // it has not noticed yet
+				// The former leader has not noticed yet.
+				{Group: 0, Term: 2, Settled: true, Voters: []string{"2"}}}},
 	}
 	v := placement.Assemble(threeMembers(t), placement.Slots{Of: []int{5, 4, 3, 2}, Into: []uint32{0, 3, 0, 0}}, own, reports)
 	want := []placement.Group{
@@ -131,7 +132,7 @@ func TestAStatusSumsUp(t *testing.T) {
 func TestAStatusComparesTheVotersOfReplicas(t *testing.T) {
 	three, four := []string{"1", "2", "3"}, []string{"1", "2", "3", "4"}
 	leader := placement.Replica{Leader: "1", Leads: true, Term: 2, Settled: true, Voters: three, Last: 20, Agreed: placement.Span{From: 10, To: 20}}
-	earlier := leader // of release 0.5
+	earlier := leader // a leader of release 0.5
 	earlier.Agreed = placement.Span{}
 	changing := earlier
 	changing.Settled = false

@@ -10,8 +10,9 @@ import (
 const (
 	maxStreams    = 10_000_000
 	maxEntryBytes = 3 << 30 // well within what a checkpoint can list
-	maxBytes      = 1 << 40 // ignored below fewStreams streams, since a split cannot divide a stream
-	fewStreams    = 100
+	// maxBytes is ignored below fewStreams streams, since a split cannot divide a stream.
+	maxBytes   = 1 << 40
+	fewStreams = 100
 
 	// earlierMaxStreams replaces maxStreams below feature.LargeGroups. Release 0.7 pauses writes for about 0.1 s to
 	// split this many streams.
@@ -21,8 +22,8 @@ const (
 // Size holds the amounts for which a group is split.
 type Size struct {
 	Streams    int64
-	EntryBytes int64 // of the encoded stream entries
-	Bytes      int64 // of the streams' data
+	EntryBytes int64 // size of the encoded stream entries
+	Bytes      int64 // size of the streams' data
 }
 
 // excess describes the first amount that is above its threshold at a feature version, or returns "".
@@ -67,9 +68,10 @@ func (p Portion) dominated(threshold int64) bool {
 
 // Verdict is what a leader concludes from a census of its group. It is zero without one.
 type Verdict struct {
-	EntryBytes  int64  `json:"e,omitempty"` // as in Size
-	Spread      bool   `json:"d,omitempty"` // the group is too large, and a split would divide it
-	DominantKey string `json:"k,omitempty"` // it is too large, but mostly because of the streams with this affinity key
+	EntryBytes int64 `json:"e,omitempty"` // see Size.EntryBytes
+	Spread     bool  `json:"d,omitempty"` // the group is too large, and a split would divide it
+	// DominantKey is set if the group is too large, but mostly because of the streams with this affinity key.
+	DominantKey string `json:"k,omitempty"`
 }
 
 // Verdict returns the verdict on a group that now has the given number of streams.

@@ -99,7 +99,8 @@ func (v Input) tooFew(current Placement) func(GroupLoad) string {
 	for _, g := range v.Groups {
 		slots += g.Slots
 	}
-	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes) // 10% slack: after a split, parent and child may differ by one slot
+	// Allow 10% slack: after a split, parent and child may differ by one slot.
+	most := 1.1 * float64(slots) / float64(cmp.Or(v.PerNode, perNode)*nodes)
 	return func(g GroupLoad) string {
 		if current.Groups == nil || float64(g.Slots) <= most {
 			return ""

@@ -11,17 +11,21 @@ import (
 
 // Status describes the whole cluster, for operators and for programs that wait for a condition.
 type Status struct {
-	Cluster    string         `json:"cluster"`
-	Standalone bool           `json:"standalone,omitempty"` // the reporting node is not part of a cluster
-	MemberList uint64         `json:"member_list"`          // version of the member list
-	Roster     uint64         `json:"roster"`               // the deprecated name of MemberList
+	Cluster string `json:"cluster"`
+	// Standalone means that the reporting node is not part of a cluster.
+	Standalone bool           `json:"standalone,omitempty"`
+	MemberList uint64         `json:"member_list"` // version of the member list
+	Roster     uint64         `json:"roster"`      // the deprecated name of MemberList
 	Members    []MemberStatus `json:"members"`
 	Groups     []GroupStatus  `json:"groups"`
-	Moves      []string       `json:"moves"`               // Raft changes that the reporting node is making; see Move
-	Placement  uint64         `json:"placement,omitempty"` // version of the placement, 0 for none
-	PerGroup   int            `json:"replicas,omitempty"`  // target replicas per group; 0 without a shared store, when every member has every group
+	// Moves lists the Raft changes that the reporting node is making; see Move.
+	Moves     []string `json:"moves"`
+	Placement uint64   `json:"placement,omitempty"` // version of the placement, 0 for none
+	// PerGroup is the target number of replicas per group; 0 without a shared store, when every member has every group.
+	PerGroup int `json:"replicas,omitempty"`
 
-	FeatureVersion uint64 `json:"feature_version,omitempty"` // the cluster's current feature version
+	// FeatureVersion is the cluster's current feature version.
+	FeatureVersion uint64 `json:"feature_version,omitempty"`
 
 	// Absent has the nodes that the reporting node's agent wants, and that are not members.
 	Absent []string `json:"absent,omitempty"`
@@ -29,25 +33,28 @@ type Status struct {
 
 // MemberStatus summarizes a member's state across all groups.
 type MemberStatus struct {
-	ID        string           `json:"id"`
-	Address   string           `json:"address"`
-	Disk      string           `json:"disk"`
-	State     membership.State `json:"state"`
-	Since     time.Time        `json:"since"`
-	Replaced  bool             `json:"replaced,omitempty"` // it is leaving so that a new data directory can take over its node id
-	Zone      string           `json:"zone,omitempty"`
-	Reachable bool             `json:"reachable"`
-	Gone      bool             `json:"gone,omitempty"` // unreachable for so long that other members get its replicas
-	Cold      Cold             `json:"cold,omitzero"`
-	Health    Health           `json:"health,omitzero"`
-	Bill      Bill             `json:"bill,omitzero"`
-	Volume    Volume           `json:"volume,omitzero"`
-	Features  Features         `json:"features,omitzero"`
-	Leads     int              `json:"leads"`    // number of groups that it leads
-	Votes     int              `json:"votes"`    // number of groups in which it is a voter
-	Learns    int              `json:"learns"`   // number of groups in which it is a learner
-	CaughtUp  int              `json:"caughtUp"` // number of groups in which it has caught up
-	Lag       uint64           `json:"lag"`      // most log entries by which it trails the leader in any group
+	ID      string           `json:"id"`
+	Address string           `json:"address"`
+	Disk    string           `json:"disk"`
+	State   membership.State `json:"state"`
+	Since   time.Time        `json:"since"`
+	// Replaced means that the member is leaving so that a new data directory can take over its node id.
+	Replaced  bool   `json:"replaced,omitempty"`
+	Zone      string `json:"zone,omitempty"`
+	Reachable bool   `json:"reachable"`
+	// Gone means that the member has been unreachable for so long that other members get its replicas.
+	Gone     bool     `json:"gone,omitempty"`
+	Cold     Cold     `json:"cold,omitzero"`
+	Health   Health   `json:"health,omitzero"`
+	Bill     Bill     `json:"bill,omitzero"`
+	Volume   Volume   `json:"volume,omitzero"`
+	Features Features `json:"features,omitzero"`
+	Leads    int      `json:"leads"`    // number of groups that it leads
+	Votes    int      `json:"votes"`    // number of groups in which it is a voter
+	Learns   int      `json:"learns"`   // number of groups in which it is a learner
+	CaughtUp int      `json:"caughtUp"` // number of groups in which it has caught up
+	// Lag is the most log entries by which the member trails the leader in any group.
+	Lag uint64 `json:"lag"`
 }
 
 // encodedMember is a MemberStatus in JSON.
@@ -82,18 +89,22 @@ type GroupStatus struct {
 	Leader   string   `json:"leader"` // "" if it is not known
 	Voters   []string `json:"voters"`
 	Learners []string `json:"learners,omitempty"`
-	Nodes    []string `json:"nodes,omitempty"` // target replica set; absent if every member has the group
-	Settled  bool     `json:"settled"`         // the leader reports that the Raft configuration is committed
-	Lag      uint64   `json:"lag"`             // largest lag of a reachable voter, in log entries
-	Bytes    int64    `json:"bytes"`           // total size of its streams
-	Streams  int64    `json:"streams"`
-	Appends  float64  `json:"appends"`        // per second, averaged over about an hour
-	Slots    int      `json:"slots"`          // number of slots that it owns; 0 if it holds no streams
-	Into     uint32   `json:"into,omitempty"` // the child group of a split in progress
-	Stored   Stored   `json:"stored,omitzero"`
+	// Nodes is the target replica set; absent if every member has the group.
+	Nodes []string `json:"nodes,omitempty"`
+	// Settled means that the leader reports that the Raft configuration is committed.
+	Settled bool    `json:"settled"`
+	Lag     uint64  `json:"lag"`   // largest lag of a reachable voter, in log entries
+	Bytes   int64   `json:"bytes"` // total size of its streams
+	Streams int64   `json:"streams"`
+	Appends float64 `json:"appends"`        // rate per second, averaged over about an hour
+	Slots   int     `json:"slots"`          // slots owned; 0 if the group holds no streams
+	Into    uint32  `json:"into,omitempty"` // the child group of a split in progress
+	Stored  Stored  `json:"stored,omitzero"`
 
-	Behind     []string `json:"behind,omitempty"`     // voters and learners that answer, but have not caught up
-	Mismatched []string `json:"mismatched,omitempty"` // members whose replicas have other committed voters than the leader
+	// Behind lists the voters and learners that answer, but have not caught up.
+	Behind []string `json:"behind,omitempty"`
+	// Mismatched lists the members whose replicas have other committed voters than the leader.
+	Mismatched []string `json:"mismatched,omitempty"`
 
 	// DominantKey is set if the group is too large, but is not split because most of it has this affinity key. Clients
 	// choose keys, so quote it for display.

@@ -11,8 +11,8 @@ import (
 type Member struct {
 	ID        string
 	State     membership.State
-	Zone      string // its failure domain, "" if that is not known
-	Reachable bool   // it returned a report, and is not suspended: it counts towards quorums
+	Zone      string // failure domain; "" if unknown
+	Reachable bool   // the member reported and is not suspended, so it counts towards quorums
 	Gone      bool   // unreachable for so long that its groups are reassigned
 	Cold      Cold   // how complete its copies of the cold objects are
 	Health    Health
@@ -44,8 +44,8 @@ type Group struct {
 	Voters   []string
 	Learners []string // receive the log but do not vote
 	Open     []string // reachable members that have opened a replica, which may still be empty
-	Load     Load     // as reported by the leader
-	Stored   Stored   // as reported by the leader
+	Load     Load     // load as reported by the leader
+	Stored   Stored   // checkpoint progress as reported by the leader
 	Slots    int      // number of slots that the group owns; 0 if it holds no streams
 	Into     uint32   // the child group of a split in progress, 0 for none
 	Hold     Hold     // set by LongWork.Observe
@@ -77,7 +77,7 @@ type View struct {
 	Placement Placement // the target of the moves
 	Splitting bool      // a split is in progress
 
-	FeatureVersion uint64 // of the cluster
+	FeatureVersion uint64 // the cluster's feature version
 }
 
 // wants reports whether the member should be a voter of the group. If the placement has no replica sets
@@ -183,7 +183,8 @@ func Assemble(r membership.List, slots Slots, own []Replica, reports map[string]
 	}
 	replicas := make([]Replica, slots.groups(r.Groups, own, reports))
 	for id := range replicas {
-		replicas[id].Group = uint32(id) // a placeholder, which the next loop overwrites if there is a local replica
+		// This is a placeholder, which the next loop overwrites if there is a local replica.
+		replicas[id].Group = uint32(id)
 	}
 	for _, o := range own {
 		replicas[o.Group] = o

@@ -28,7 +28,7 @@ const (
 	recheckTimeout = 30 * time.Second
 
 	parallelRenewals = 8
-	renewAttempts    = 4 // so that an election does not make a caller repeat the other groups
+	renewAttempts    = 4 // retries keep an election from making a caller repeat other groups
 )
 
 // Groups is what a Router needs to know of the groups.
@@ -78,7 +78,7 @@ func atLeader[T any](r *Router, group uint32, do func(admin.RepairMember) (T, er
 	if err := r.supported(); err != nil {
 		return none, err
 	}
-	if r.peers == nil || int64(group) >= int64(r.self.Groups()) { // which refuses the number
+	if r.peers == nil || int64(group) >= int64(r.self.Groups()) { // r.self refuses unknown groups
 		return do(r.self)
 	}
 	id := r.groups.Leader(group)
@@ -260,7 +260,8 @@ func (r *Router) Finish(ctx context.Context) error {
 		return err
 	}
 	r.recheck(ctx, "", recheckTimeout) // checkpoints and holds go by the list of damage
-	errs := make([]error, d.Groups)    // a group that fails must not keep the others from their checkpoints
+	// A group that fails must not keep the others from their checkpoints.
+	errs := make([]error, d.Groups)
 	var initial errgroup.Group
 	initial.SetLimit(parallelRenewals)
 	for group := d.Groups - 1; group > 0; group-- {

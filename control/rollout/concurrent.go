@@ -19,7 +19,7 @@ type queue struct {
 	turn, longest time.Duration
 
 	seen  string    // the draining members and their leaderships; "" while the node must not stop
-	since time.Time // when that last changed, which all rollouts notice at about the same time
+	since time.Time // when seen last changed; all rollouts notice at about the same time
 }
 
 // admit returns the verdict, unless it calls for a stop before the node's turn. It must get every verdict of the step.

@@ -11,9 +11,9 @@ import (
 
 // Observation is the observed state from which a step is evaluated.
 type Observation struct {
-	Cluster    admin.Status // as reported by any member
+	Cluster    admin.Status // status as reported by any member
 	ClusterErr error
-	Node       admin.Status // as reported by the step's node
+	Node       admin.Status // status as reported by the step's node
 	NodeErr    error        // ErrDown if the node is not running
 }
 
@@ -154,7 +154,8 @@ func started(s Observation, n Node, hasCommand bool) Verdict {
 		return Verdict{Why: fmt.Sprintf("node %s is down: it is to be started by its supervisor, or by hand", n.ID)}
 	case s.NodeErr != nil:
 		return Verdict{Why: s.NodeErr.Error()}
-	case s.Node.Boot == n.Boot: // the old process never exited: the Stop step only found it unreachable
+	case s.Node.Boot == n.Boot:
+		// The old process never exited: the Stop step only found it unreachable.
 		return stopped(s, n)
 	}
 	return Verdict{Done: true, Why: fmt.Sprintf("node %s runs %s", n.ID, s.Node.Version)}

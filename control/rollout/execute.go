@@ -40,8 +40,8 @@ type Executor struct {
 	// boot id that identifies that process.
 	Save     func(Plan) error
 	Progress func(progress string)
-	Timeout  time.Duration // for each step
-	Pause    time.Duration // between polls
+	Timeout  time.Duration // time limit for each step
+	Pause    time.Duration // time between polls
 	// Turn is how far apart rollouts that run at the same time stop their nodes (see queue). It must exceed the time from
 	// a check to the stop. It may be 0 if the caller excludes other rollouts.
 	Turn time.Duration
@@ -120,7 +120,8 @@ func (e *Executor) step(ctx context.Context, p Plan, i int, seen sightings) erro
 		}
 		v = stops.admit(v, s.Cluster, step.Node)
 		if ctx.Err() == nil {
-			why = v.Why + hintAtOthers(s.Cluster, step.Node) // after the deadline, v.Why would only report the timeout
+			// After the deadline, v.Why would only report the timeout.
+			why = v.Why + hintAtOthers(s.Cluster, step.Node)
 		}
 		if v.Act != "" && !(v.Act == Start && started) && !asked.pending(v, s.Cluster) {
 			list, err := e.act(ctx, p, v.Act, step.Node)
@@ -223,7 +224,7 @@ func (e *Executor) act(ctx context.Context, p Plan, v Verb, id string) (list uin
 		return e.Cluster.Undrain(ctx, id)
 	case v == Start:
 		return 0, e.Nodes.Start(ctx, *n, p.Command)
-	case n.Boot == "": // that takes time, so the stop waits for the next check
+	case n.Boot == "": // recordBoot takes time, so the stop waits for the next check
 		return 0, e.recordBoot(ctx, p, n)
 	default:
 		return 0, e.Nodes.Stop(ctx, *n)

@@ -28,7 +28,7 @@ type fleet struct {
 
 	actions int
 	cutAt   int  // the action in which the executor dies
-	late    bool // after its effect, not before
+	late    bool // the executor dies after the action's effect, not before
 	cut     context.CancelCauseFunc
 }
 
@@ -38,7 +38,7 @@ type process struct {
 	up     bool
 	drains bool
 	leads  int
-	behind time.Time // until then
+	behind time.Time // when the node will have caught up
 }
 
 const planFile = "/plan.json"

@@ -20,10 +20,10 @@ type Verb string
 const (
 	Verify  Verb = "verify"   // all members are reachable and have caught up
 	Drain   Verb = "drain"    // the node leads no group that another could take
-	Stop    Verb = "stop"     // its process has exited
+	Stop    Verb = "stop"     // the node's process has exited
 	Start   Verb = "start"    // a new process answers
-	CatchUp Verb = "catch up" // its replicas have caught up
-	Undrain Verb = "undrain"  // it may lead again
+	CatchUp Verb = "catch up" // the node's replicas have caught up
+	Undrain Verb = "undrain"  // the node may lead again
 )
 
 func verbs() []Verb { return []Verb{Verify, Drain, Stop, Start, CatchUp, Undrain} }

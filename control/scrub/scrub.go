@@ -90,11 +90,11 @@ type Service struct {
 type job struct {
 	request  admin.ScrubRequest
 	objects  func() []cold.ScrubReport // progress of admin.ScrubObjects
-	cancel   context.CancelFunc        // of an attempt at admin.ScrubFiles; nil between attempts
-	forks    map[string][]string       // of request.Sources, once done
+	cancel   context.CancelFunc        // cancels admin.ScrubFiles; nil between attempts
+	forks    map[string][]string       // forks of request.Sources, once done
 	versions *bool                     // see admin.NodeScrub.Versions
 	done     bool
-	err      error // of the last attempt
+	err      error // error of the last attempt
 }
 
 // Start returns a Service that answers other members, and runs the regular scrubs of the journal

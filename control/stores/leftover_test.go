@@ -32,7 +32,7 @@ func TestAMembersDirectoryKeepsWhatItsManifestMayNeed(t *testing.T) {
 	history := manifest.Lineage{{}, {Term: 1, ID: "a", First: 1, Last: 9}}
 	for name, c := range map[string]struct {
 		owner   manifest.StoreIdentity
-		lineage manifest.Lineage // of the node
+		lineage manifest.Lineage // the node's lineage
 		damaged bool             // the backup's part
 		retired bool
 		want    []uint64

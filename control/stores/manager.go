@@ -60,21 +60,24 @@ type Manager struct {
 	History *History // set by Open; it stays empty for a volatile store
 	Peers   *Peers   // set by Join; nil on a standalone node
 
-	current    objstore.Store
-	documents  objstore.Conditional // the current store without its cache; nil for the data directory
-	claimable  objstore.Conditional // documents without requireIdentity; nil without a manifest
-	claim      *claimedStore        // the current store until it is known to be ours; nil without a manifest
+	current objstore.Store
+	// documents is the current store without its cache; nil for the data directory.
+	documents objstore.Conditional
+	claimable objstore.Conditional // documents without requireIdentity; nil without a manifest
+	// claim is the current store until it is known to be ours; nil without a manifest.
+	claim      *claimedStore
 	migrations []*migration
 	opened     atomic.Bool // migrations is fully populated
 
-	leftover *leftover // the current store, if it is a directory with a manifest that is no longer written
+	// leftover is the current store, if it is a directory with a manifest that is no longer written.
+	leftover *leftover
 
 	healer  *heal.Store  // nil unless the current store is on this node's disk
-	patrol  *heal.Patrol // likewise
+	patrol  *heal.Patrol // nil unless the current store is on this node's disk
 	healing sync.WaitGroup
 
 	node      Node
-	purging   chan struct{}               // has an element during a purge
+	purging   chan struct{}               // semaphore held during a purge
 	verified  map[string]*moving.Verified // by the URL of a former store; protected by purging
 	stop      context.CancelFunc
 	migrating sync.WaitGroup
@@ -83,10 +86,12 @@ type Manager struct {
 // migration copies the objects of one former store.
 type migration struct {
 	*moving.Store
-	from      objstore.Location
-	objects   objstore.Store       // the former store, including the objects that moving.Store hides
-	documents objstore.Conditional // the same without its cache; nil for the data directory
-	retired   atomic.Bool          // the former store is not needed any more, and the History says so
+	from objstore.Location
+	// objects is the former store, including the objects that moving.Store hides.
+	objects   objstore.Store
+	documents objstore.Conditional // the uncached former store; nil for the data directory
+	// retired means that the former store is not needed any more, and the History says so.
+	retired atomic.Bool
 }
 
 // New returns a Manager that has opened nothing yet.
@@ -98,7 +103,8 @@ func New(o Options) *Manager {
 // directory must be locked. The result is an objstore.Conditional if the store has a manifest.
 func (m *Manager) Open() (node.Objects, error) {
 	local, err := m.openLocal()
-	if err == nil && (m.Cache == nil || m.options.CacheBytes == 0) { // no scrub would clear an earlier cache
+	if err == nil && (m.Cache == nil || m.options.CacheBytes == 0) {
+		// No scrub would clear an earlier cache.
 		err = blockcache.RemoveFile(m.options.FS, filepath.Join(m.options.Data, cacheDir))
 	}
 	if err != nil {
@@ -147,13 +153,15 @@ func (m *Manager) openLocal() (objects objstore.Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.documents != nil && (m.Peers == nil || o.Store.Shared()) { // one store has all objects, so it can have a manifest
+	if m.documents != nil && (m.Peers == nil || o.Store.Shared()) {
+		// One store has all objects, so it can have a manifest.
 		m.claimable, m.documents = m.documents, m.requireIdentity(m.documents)
 		m.claim = newClaimedStore(m.current)
 		m.current = m.claim
 	} else if err := m.useDirectory(); err != nil {
 		return nil, err
-	} else if err := m.protectLeftover(m.current.(objstore.Conditional)); err != nil { // a directory has no cache
+	} else if err := m.protectLeftover(m.current.(objstore.Conditional)); err != nil {
+		// The type assertion above holds, because a directory has no cache.
 		return nil, err
 	}
 	objects, cache.Disk = m.current, 0
@@ -164,7 +172,8 @@ func (m *Manager) openLocal() (objects objstore.Store, err error) {
 		}
 		options := m.moveOptions(l, from, objects)
 		options.Deleted = func(ctx context.Context, key string) (bool, error) { return m.ofDeletedBackup(ctx, from, key) }
-		if o.Store.Shared() && !returned.IsZero() { // deletions of a process that was leaving the store may still arrive
+		if o.Store.Shared() && !returned.IsZero() {
+			// Deletions of a process that was leaving the store may still arrive.
 			options.StartDelay = min(max(signatureLife-time.Since(returned), 0), signatureLife)
 		}
 		mover := moving.New(options)
@@ -319,14 +328,16 @@ func (m *Manager) ofDeletedBackup(ctx context.Context, former objstore.Store, ke
 	if !ok {
 		return false, nil
 	}
-	if !m.History.Reused() || deletion.IsSaved(id) { // a saved backup has its parts before its notes
+	if !m.History.Reused() || deletion.IsSaved(id) {
+		// A saved backup has its parts before its notes.
 		if _, err := former.Stat(ctx, key); errors.Is(err, objstore.ErrNotFound) {
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
 	}
-	if int(group) >= m.node.Groups() { // after a restore of an earlier state, which notes the backup in all its groups
+	if int(group) >= m.node.Groups() {
+		// This happens after a restore of an earlier state, which notes the backup in all its groups.
 		group = 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
@@ -380,7 +391,8 @@ func (m *Manager) Unscrubbed() (holders []string) {
 	if m.leftover != nil && !m.leftover.retired.Load() {
 		holders = append(holders, "checkpoints in the directory of node "+self+", which the cluster is not known to continue")
 	}
-	if other, ok := m.Peers.withOtherStore(); ok { // the groups that this node leads delete nothing there
+	if other, ok := m.Peers.withOtherStore(); ok {
+		// The groups that this node leads delete nothing there.
 		holders = append(holders, fmt.Sprintf("the store %s, which node %s does not use", other.Cold.Store, self))
 	}
 	return holders
@@ -462,14 +474,16 @@ func (m *Manager) requireIdentity(documents objstore.Conditional) objstore.Condi
 // usedStore is a store whose identity may have to exist already.
 type usedStore struct {
 	objstore.Conditional
-	refusal func(context.Context) error // the error if the identity is missing; nil if it may be created
+	// refusal returns the error if the identity is missing; nil if it may be created.
+	refusal func(context.Context) error
 }
 
 // Create implements objstore.Conditional. It creates the identity only if there is no refusal.
 func (u usedStore) Create(ctx context.Context, key string, parts ...[]byte) (objstore.Version, error) {
 	var refusal error
 	if key == manifest.IdentityKey {
-		refusal = u.refusal(ctx) // before Stat, because another member may claim the store at any time
+		// Call this before Stat, because another member may claim the store at any time.
+		refusal = u.refusal(ctx)
 	}
 	if refusal == nil {
 		return u.Conditional.Create(ctx, key, parts...)

@@ -63,7 +63,7 @@ type Cluster struct {
 type Peers struct {
 	cluster  Cluster
 	stores   *Manager
-	location objstore.Location // of the current store
+	location objstore.Location // location of the current store
 	log      *slog.Logger
 
 	own     objstore.Store // where this member's copies are
@@ -71,7 +71,7 @@ type Peers struct {
 	servers []*objecthttp.Server
 	node    Node
 	mirror  atomic.Pointer[peerstore.Mirror] // nil until start
-	wasIdle atomic.Bool                      // at the last report
+	wasIdle atomic.Bool                      // the exchange was idle at the last report
 	running sync.WaitGroup
 }
 

@@ -188,7 +188,8 @@ func (m *Manager) Purge(ctx context.Context, r admin.PurgeRequest) (done admin.P
 	}
 	purge := moving.Purge{
 		Options: m.moveOptions(k.Location, store, m.current), Last: manifest.IdentityKey, WithBackups: r.WithBackups,
-		Slice: max(purgeSlice, time.Since(began)), // so that checking many backups takes at most half of the time
+		// Checking many backups must take at most half of the time.
+		Slice: max(purgeSlice, time.Since(began)),
 	}
 	if m.verified[k.URL] == nil {
 		m.verified = map[string]*moving.Verified{k.URL: {}}
@@ -313,7 +314,8 @@ func checkBackups(ctx context.Context, former, documents objstore.Conditional, c
 		if !ok {
 			continue
 		}
-		part, err := manifest.ReadBackup(ctx, cmp.Or(documents, former), id, group) // the copy that will remain
+		// Read the copy that will remain.
+		part, err := manifest.ReadBackup(ctx, cmp.Or(documents, former), id, group)
 		if errors.Is(err, objstore.ErrNotFound) && documents != nil {
 			part, err = manifest.ReadBackup(ctx, former, id, group)
 		}

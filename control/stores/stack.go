@@ -25,7 +25,7 @@ import (
 // Directories inside the data directory.
 const (
 	LocalDir    = "cold"     // cold objects, when no store is configured
-	volatileDir = "volatile" // the same, for an engine that is not durable
+	volatileDir = "volatile" // replaces LocalDir for an engine that is not durable
 	cacheDir    = "cache"    // the block cache
 )
 
@@ -35,15 +35,17 @@ type Options struct {
 	FS    vfs.FS
 	Data  string // the data directory; an edge has none
 
-	Store    objstore.Location // the current store
-	Local    bool              // the data directory was chosen explicitly, so it may replace another store
-	Volatile bool              // nothing outlives the process
+	Store objstore.Location // the current store
+	// Local means that the data directory was chosen explicitly, so it may replace another store.
+	Local    bool
+	Volatile bool // nothing outlives the process
 
 	CacheBytes int64 // size of the block cache on disk
 	KeepFree   int64 // free space that the cache leaves on its disk
 
 	CacheMemory int64 // size of the block cache in memory; 0: its default
-	Receivers   int   // limits concurrent pushes from members; fetches get half as many; 0: the defaults
+	// Receivers limits concurrent pushes from members; fetches get half as many; 0: the defaults.
+	Receivers int
 
 	// Open opens a store outside the data directory.
 	Open    func(context.Context, objstore.Location) (objstore.Opened, error)
@@ -55,10 +57,11 @@ type Options struct {
 // Stack holds the open stores of a server. Its fields describe the current store, and are set
 // when that is opened.
 type Stack struct {
-	Calls   *observed.Store   // counts requests
-	Cache   *blockcache.Cache // nil unless the store is in S3
-	Monitor *observed.Store   // reports health; nil for a volatile store, and at an edge without one
-	Auditor audit.Auditor     // is notified of missing objects and write conflicts
+	Calls *observed.Store   // counts requests
+	Cache *blockcache.Cache // nil unless the store is in S3
+	// Monitor reports health; nil for a volatile store, and at an edge without one.
+	Monitor *observed.Store
+	Auditor audit.Auditor // receives reports of missing objects and write conflicts
 
 	options   Options
 	closers   []func()

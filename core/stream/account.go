@@ -40,8 +40,9 @@ type account struct {
 	bytes      int64
 	appends    uint64
 	written    uint64
-	time       int64     // when the field stored was last brought up to date, in Unix milliseconds
-	stored     [2]uint64 // integral of bytes over milliseconds, as 128 bits with the high word first
+	time       int64 // when the field stored was last brought up to date, in Unix milliseconds
+	// stored is the integral of bytes over milliseconds, as 128 bits with the high word first.
+	stored [2]uint64
 }
 
 // advance adds the stored bytes, multiplied by the milliseconds since a.time, to a.stored.
@@ -220,7 +221,8 @@ func (s *state) addedBySnapshot(next *Published) int64 {
 	added := int64(next.Size) - int64(old.Size)
 	coveredFrom := func(from uint64) int64 { return int64(min(next.At, s.tail)) - int64(from) }
 	first := s.begin().Position
-	if s.fork != nil && s.fork.Copied() { // a trim also frees the fork's private copy of its inherited bytes
+	if s.fork != nil && s.fork.Copied() {
+		// A trim also frees the fork's private copy of its inherited bytes.
 		first = s.readExtra().start.Position
 	}
 	if len(s.refs()) == 0 && (int64(next.Size) <= coveredFrom(first) || added <= coveredFrom(max(first, old.At))) {

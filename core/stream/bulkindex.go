@@ -14,15 +14,15 @@ import (
 // arrive in another order, are sorted in tables of their own.
 type bulkIndex struct {
 	tableWriter
-	add     func(key, value []byte) error // to the table of entries
+	add     func(key, value []byte) error // adds a row to the table of entries
 	entries layer
 	sum     uint64 // see streamSet.sum
-	key     []byte // of the last entry
+	key     []byte // key of the last entry
 	value   []byte
 
 	keyTables []layer // newest first
-	keys      []row   // not yet in keyTables
-	keyBytes  int     // their memory
+	keys      []row   // rows not yet in keyTables
+	keyBytes  int     // memory used by keys
 }
 
 const (
@@ -38,7 +38,7 @@ const (
 func (m *Machine) replaceIndex(streams int, fill func(put func(*state) error) error) error {
 	t, b := &m.streams, &bulkIndex{tableWriter: m.newTableWriter(SpillOptions{})}
 	defer func() { releaseLayers(b.keyTables) }()
-	var failed error // of fill, which is not the table's fault
+	var failed error // error from fill, which is not the table's fault
 	table, err := t.index.Tables.Write(streams, func(add func(key, value []byte) error) error {
 		b.add = add
 		if failed = fill(b.put); failed != nil {

@@ -27,7 +27,8 @@ type Census struct {
 // Portion is an amount in a group, and the part of it that is in the slot with the most.
 type Portion struct {
 	Total, Slot int64
-	Key         string // an affinity key of that slot; the main one, if a key has nearly all of Total
+	// Key is an affinity key of that slot; the main one, if a key has nearly all of Total.
+	Key string
 }
 
 // Limits of a batch of a Census. Reading one takes some 20 ms.
@@ -87,7 +88,7 @@ type tally struct {
 	Portion
 	slots   []int64
 	leading uint32
-	votes   int64 // by which Key is ahead
+	votes   int64 // Key's lead in the majority vote
 }
 
 func (t *tally) add(in uint32, key string, amount int64) {

@@ -38,7 +38,8 @@ func TestListChangedMissesNoChange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		index, m := newIndex(2), NewMachine(0)
 		m.UseIndex(index)
-		changed, lost := make(map[Name]uint64), uint64(0) // lost is the stamp of the last portable snapshot
+		// lost is the stamp of the last portable snapshot.
+		changed, lost := make(map[Name]uint64), uint64(0)
 		t.Repeat(map[string]func(*rapid.T){
 			"command": func(t *rapid.T) {
 				name := Name(rapid.StringMatching(`v1/[abc]/[0-3]`).Draw(t, "name"))

@@ -4,15 +4,15 @@ import "strings"
 
 // Charge is what one stream adds to the usage of its bucket, together with its internal streams.
 type Charge struct {
-	Bytes         int64 // its part of BucketUsage.Bytes
-	MetadataBytes int64 `json:",omitempty"` // its attributes
+	Bytes         int64 // the stream's part of BucketUsage.Bytes
+	MetadataBytes int64 `json:",omitempty"` // size of the stream's attributes
 
 	Pending bool `json:",omitempty"` // a fork that is still being created
 	Deleted bool `json:",omitempty"` // deleted or expired
-	Expired bool `json:",omitempty"` // in its grace period, in which it counts only with its bytes
+	Expired bool `json:",omitempty"` // the stream is in its grace period; only its bytes count
 
 	ForkCount int  `json:",omitempty"` // the forks that hold a reference to it
-	Pinned    bool `json:",omitempty"` // these keep the stream, or bytes that were trimmed from it
+	Pinned    bool `json:",omitempty"` // forks keep the stream, or bytes trimmed from it
 	// Forks names some of the forks of a pinned stream. They may be in any group, so a Machine
 	// leaves it empty.
 	Forks []Name `json:",omitempty"`

@@ -14,9 +14,11 @@ import (
 // Small fields are declared next to each other to avoid padding. That keeps the struct within the Go allocator's size
 // class of 512 bytes.
 type Command struct {
-	Op        Op
-	Automatic bool // OpTrim: requested by the server. A client's trim needs a stream snapshot; this does not
-	SkipGrace bool // OpExpire: no grace period. Otherwise the proposer sets Grace to the configured one
+	Op Op
+	// Automatic marks an OpTrim that the server requested. Unlike a client's trim, it needs no stream snapshot.
+	Automatic bool
+	// SkipGrace marks an OpExpire without a grace period. Otherwise the proposer sets Grace to the configured one.
+	SkipGrace bool
 
 	Now int64 // Unix milliseconds, stamped by the leader
 	// Term is the Raft term of the command's log entry, or 0 without Raft. It is not encoded, because the caller of
@@ -35,32 +37,43 @@ type Command struct {
 	Identity string
 
 	// Create and append.
-	ContentType string   // as given by the client; empty if the command only closes the stream
-	Data        []byte   // stored form: raw bytes, or framed JSON (see FrameJSON)
-	Ends        []uint64 // record boundaries inside Data; unused for JSON, where each message is a record
-	Match       *uint64  // append only if the stream has exactly this many records
-	Seq         string   // Stream-Seq, empty when absent
-	Producer    Producer // zero ID when absent
-	SeqSpan     uint64   // the append uses the sequence numbers from Producer.Seq-SeqSpan to Producer.Seq
-	Limits      Limits
-	Close       bool
-	Idempotent  bool // readers ignore a repetition of Data, so the append may be resent; not encoded
+	ContentType string // the client's value; empty if the command only closes the stream
+	Data        []byte // stored form: raw bytes, or framed JSON (see FrameJSON)
+	// Ends holds the record boundaries inside Data; unused for JSON, where each message is a record.
+	Ends     []uint64
+	Match    *uint64  // append only if the stream has exactly this many records
+	Seq      string   // Stream-Seq, empty when absent
+	Producer Producer // zero ID when absent
+	// SeqSpan means that the append uses the sequence numbers from Producer.Seq-SeqSpan to Producer.Seq.
+	SeqSpan uint64
+	Limits  Limits
+	Close   bool
+	// Idempotent means that readers ignore a repetition of Data, so the append may be resent; not encoded.
+	Idempotent bool
 
 	// Create only.
-	Confirm bool // the create may match an existing stream, but not add one, as once --max-streams is reached
+
+	// Confirm means that the create may match an existing stream, but not add one, as once --max-streams is reached.
+	Confirm bool
 	Expiry  Expiry
-	History *OffsetHistory // for a fork: the source's incarnations, so that inherited bytes keep their offsets
+	// History holds the incarnations of a fork's source, so that inherited bytes keep their offsets.
+	History *OffsetHistory
 	Fork    *Fork
-	Before  *uint64 // number of records before Fork.At, or before Position in OpTrim; nil if records are not counted
+	// Before is the number of records before Fork.At, or before Position in OpTrim; nil if records are not counted.
+	Before *uint64
 
 	Attributes []byte    // OpCreate and OpAttributes: normalized JSON, or empty for no attributes
 	Appends    []Command // OpTransaction: the appends, whose payloads are consecutive parts of Data
 
 	// The following fields describe stream snapshots and trims. A command that creates a fork of a trimmed stream uses
 	// them too, because the fork inherits its source's stream snapshot and first untrimmed position.
-	Snapshot *Published // OpPublish, and OpCreate of some forks: the snapshot, whose content is at the start of Data
-	Replaces string     // OpPublish: if set, the Published.Digest that the current stream snapshot must have
-	First    Mark       // OpCreate and OpRetain: the first byte that the fork inherits; earlier ones were trimmed
+
+	// Snapshot is the stream snapshot in OpPublish, and in the OpCreate of some forks. Its content is at the start of Data.
+	Snapshot *Published
+	// Replaces, if set in OpPublish, is the Published.Digest that the current stream snapshot must have.
+	Replaces string
+	// First, in OpCreate and OpRetain, is the first byte that the fork inherits; earlier ones were trimmed.
+	First Mark
 
 	// Fold is the new fold in OpFold, and the inherited one in the OpCreate of some forks. Its content is at the end of Data.
 	// An automatic OpTrim has it if the proposer relies on a fold: the trim is then refused if the stream has none.
@@ -72,11 +85,13 @@ type Command struct {
 	Ref string
 	ID  uint64
 
-	Position       uint64 // OpRetain: where the fork diverges. OpTrim: the first byte to keep. OpCopy: where Data begins
+	// Position is where the fork diverges in OpRetain, the first byte to keep in OpTrim, and where Data begins in OpCopy.
+	Position       uint64
 	FeatureVersion uint64 // OpUpgrade
 
-	Grace    int64    // OpExpire: the longest time, in milliseconds, for which an expired stream is kept
-	Outbox   uint64   // OpSettle: key in Machine.outbox of a fork's reference that its source has now dropped
+	Grace int64 // OpExpire: longest time to keep an expired stream, in milliseconds
+	// Outbox, in OpSettle, is the key in Machine.outbox of a fork's reference that its source has now dropped.
+	Outbox   uint64
 	Flush    *Flush   // OpFlush
 	Objects  []uint64 // OpSweep and OpReturn
 	Metadata *MetadataBatch
@@ -109,7 +124,8 @@ func (c *Command) MinFeatureVersion() uint64 {
 		fields = feature.Index
 	case c.Ends != nil, c.Match != nil, c.Before != nil, len(c.Attributes) > 0, c.Snapshot != nil, c.First != Mark{}:
 		fields = feature.Extensions
-	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket: // version 0 has no other buckets, and checks no creation fence
+	case c.Op == OpCreate && c.Name.Bucket() != DefaultBucket:
+		// Version 0 has no other buckets, and checks no creation fence.
 		fields = feature.Extensions
 	}
 	return max(fields, c.Op.properties().featureVersion)
@@ -215,11 +231,13 @@ func Forever() Expiry { return Expiry{TTL: -1} }
 
 // Fork says where a stream's inherited bytes come from.
 type Fork struct {
-	Source    Name
-	SourceID  uint64 // incarnation of the source; creating the fork fails if the source now has another one
-	At        uint64 // position of the first byte that is not inherited
-	Depth     uint64 // length of the chain of sources: the source, its own source, and so on
-	Requested Offset // Stream-Fork-Offset as requested; its Position is CurrentTail if there was none
+	Source Name
+	// SourceID is the incarnation of the source; creating the fork fails if the source now has another one.
+	SourceID uint64
+	At       uint64 // position of the first byte that is not inherited
+	Depth    uint64 // length of the chain of sources: the source, its own source, and so on
+	// Requested is the Stream-Fork-Offset as requested; its Position is CurrentTail if there was none.
+	Requested Offset
 	Sub       uint64 // Stream-Fork-Sub-Offset as requested
 	Inherits  bool   // the request had no expiry, so the fork uses the source's
 	Ref       string // unique string that identifies this fork's reference to its source

@@ -42,7 +42,7 @@ func (c *Condition) Check(current string) error {
 // Version identifies the content of a stream. It changes with every append, when the stream is closed, and when the
 // stream is replaced by a new one of the same name. It never returns to an earlier value.
 type Version struct {
-	Incarnation uint64 // as in Info.CurrentIncarnation
+	Incarnation uint64 // see Info.CurrentIncarnation
 	Tail        uint64
 	Closed      bool
 }

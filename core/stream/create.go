@@ -17,7 +17,8 @@ const DefaultContentType = "application/octet-stream"
 func (m *Machine) create(c *Command, events []Event) (Result, []Event) {
 	s, taken := m.streams.Get(c.Name)
 	if taken && s.expiredAt != 0 {
-		s, events = m.recordExpiry(s, c.Now, events) // a clock correction may have undone the expiry
+		// A clock correction may have undone the expiry.
+		s, events = m.recordExpiry(s, c.Now, events)
 	}
 	if taken && !s.replaceable(c.Now) {
 		return matchExisting(s, c), events

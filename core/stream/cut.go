@@ -87,7 +87,7 @@ type Changed struct {
 type Extent struct {
 	To     uint64
 	Object uint64
-	Offset uint64 // of the first byte in the object
+	Offset uint64 // offset of the first byte in the object
 }
 
 // Each calls visit for each stream that the checkpoint must include, in name order, until visit returns false. If Each

@@ -57,7 +57,8 @@ func (x *experiment) checkRebuilt(t *rapid.T, c *Cut) {
 		agree(t, r.Add(entry), nil)
 	}
 	m := r.Machine(func(object uint64) int64 { return int64(len(x.cold[x.machine.key(object)])) })
-	m.garbage, m.time, m.lastObject = x.machine.garbage, x.machine.time, x.machine.lastObject // not those of the cut
+	// These come from the machine, not from the checkpoint.
+	m.garbage, m.time, m.lastObject = x.machine.garbage, x.machine.time, x.machine.lastObject
 	m.child, m.shared = x.machine.child, x.machine.shared
 	for _, l := range m.shared {
 		for _, id := range l.objects {

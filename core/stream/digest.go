@@ -16,9 +16,11 @@ import (
 // The value may not be computed yet (see Command.Deferred). The first caller that needs it computes it, or waits for the goroutine
 // that does. A Digest is safe for concurrent use.
 type Digest struct {
-	From    uint64                   // position of the first byte
-	state   [digestBytes]byte        // the hash state as crypto/sha256 marshals it, without the magic number; read it with resolved
-	pending atomic.Pointer[unhashed] // nil once state is computed, which releases the bytes and the earlier digest
+	From uint64 // position of the first byte
+	// state is the hash state as crypto/sha256 marshals it, without the magic number; read it with resolved.
+	state [digestBytes]byte
+	// pending is nil once state is computed, which releases the bytes and the earlier digest.
+	pending atomic.Pointer[unhashed]
 }
 
 // unhashed holds the inputs of a digest that is not computed yet.
@@ -102,7 +104,8 @@ func newHasher() *hasher {
 func (h *hasher) resume(d *Digest) {
 	h.buf = append(h.buf[:len(sha256Magic)], d.resolved()...)
 	if err := h.Hash.(encoding.BinaryUnmarshaler).UnmarshalBinary(h.buf); err != nil {
-		panic("stream: state of a digest: " + err.Error()) // unreachable: the state always has the right length
+		// Unreachable: the state always has the right length.
+		panic("stream: state of a digest: " + err.Error())
 	}
 }
 

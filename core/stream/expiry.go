@@ -154,9 +154,12 @@ func (m *Machine) Renew(floor uint64, unsureFrom map[Name]uint64) {
 // deadlines.rebuildIfStale then rebuilds the heap.
 type deadlines struct {
 	lazyQueue[deadline]
-	late   bool  // a clock correction has changed an expiry: times in the heap may be later than the real deadlines
-	newest int64 // highest expiredAt of the streams; a time far before it means that the clock was set back
-	grace  int64 // the highest maximum grace period with which a time in the heap may have been computed
+	// late means that a clock correction has changed an expiry: times in the heap may be later than the real deadlines.
+	late bool
+	// newest is the highest expiredAt of the streams; a time far before it means that the clock was set back.
+	newest int64
+	// grace is the highest maximum grace period with which a time in the heap may have been computed.
+	grace int64
 }
 
 type deadline struct {

@@ -19,7 +19,8 @@ type Fetch struct {
 	names []Name
 	found []*state
 	due   *dueScan
-	all   bool // check the whole index for damage first; an unprepared split reads it, and cannot roll back
+	// all makes the fetch check the whole index for damage first; an unprepared split reads it, and cannot roll back.
+	all bool
 }
 
 // Fetch prepares to load the stream entries that an operation on the named stream needs: the stream's own entry, and
@@ -160,7 +161,8 @@ func (m *Machine) Admit(f *Fetch) bool {
 type scanned struct {
 	disk  *layers
 	spans [3]keySpan
-	next  int64 // the earliest time at which a stream outside spans needs an OpExpire; 0 if there is none
+	// next is the earliest time at which a stream outside spans needs an OpExpire; 0 if there is none.
+	next int64
 }
 
 // keySpan is the range of index keys [from, to).
@@ -194,12 +196,14 @@ func (m *Machine) FetchDue(now, grace int64, limit int) *Fetch {
 func (d *dueScan) read(f *Fetch) error {
 	d.next = 0
 	for i, want := range [...]struct {
-		kind            byte
-		from, to, delay int64 // keys with times in [from, to] are due now; a later key is due at its time plus delay
+		kind byte
+		// Keys with times in [from, to] are due now; a later key is due at its time plus delay.
+		from, to, delay int64
 	}{
 		{keyDeadline, math.MinInt64, d.now, 0},
 		{keyExpired, math.MinInt64, d.now - d.grace, d.grace},
-		{keyExpired, d.now + clockCorrection + 1, math.MaxInt64, 0}, // recorded as expired at a future time: the clock has been set back since
+		// These were recorded as expired at a future time: the clock has been set back since.
+		{keyExpired, d.now + clockCorrection + 1, math.MaxInt64, 0},
 	} {
 		span, from := &d.spans[i], secondaryKey(want.kind, want.from, "")
 		if bytes.Compare(from, span.from) < 0 || bytes.Compare(from, span.to) > 0 {

@@ -95,7 +95,8 @@ func (m *Machine) divideRange(d Division) {
 		return
 	}
 	s = m.mutable(s)
-	if cached := s.cachedRanges(); s.hot.Start() < d.At.Position { // the eviction queue has no entry for the first half
+	if cached := s.cachedRanges(); s.hot.Start() < d.At.Position {
+		// The eviction queue has no entry for the first half.
 		m.local.memory -= int64(s.hot.Drop(r.To.Position))
 		m.local.cached.addDead(cached-s.cachedRanges(), m.isCached)
 	}
@@ -124,7 +125,7 @@ type Flushed struct {
 	Name    Name
 	ID      uint64
 	From    uint64   // start of the first extent
-	Extents []Extent // in stream order, without gaps
+	Extents []Extent // contiguous extents in stream order
 	Created int64    // Unix milliseconds
 	Touched int64    // approximate time of the last use by a client
 }
@@ -152,7 +153,7 @@ func (s *Snapshot) Needs(name Name, id, from uint64) bool {
 // reference.
 type Live struct {
 	Ranges int
-	Bytes  int64 // in the ranges
+	Bytes  int64 // total size of the ranges
 	Names  int64 // total length of the ranges' stream names, one name per range
 }
 
@@ -234,8 +235,9 @@ func (f *Flushed) describe(s *state) *Flushed {
 const ObjectTermShift = 32
 
 const (
-	foreign    = 1 << 63 // set for an object of another group
-	ownerShift = 51      // bit position of the creator's id; leaves 19 bits for the term, so splits need terms below 2^19
+	foreign = 1 << 63 // set for an object of another group
+	// ownerShift is the bit position of the creator's id; leaves 19 bits for the term, so splits need terms below 2^19.
+	ownerShift = 51
 )
 
 // ObjectOwner takes the number by which the given group refers to a cold object. It returns the group that created the

@@ -16,10 +16,12 @@ import (
 type Fold struct {
 	At      uint64 // the position up to which the fold replaces the stream
 	Records uint64 // number of records before At, if the stream counts them
-	Size    uint64 // of the content, at most At
-	ID      uint64 // incarnation of the internal stream; 0 if there is no content, because the first fold was too large
+	Size    uint64 // size of the content, at most At
+	// ID is the incarnation of the internal stream; 0 if there is no content, because the first fold was too large.
+	ID uint64
 
-	TooLarge bool // the next fold exceeded the limits; below feature.Recovery there will be no other
+	// TooLarge means that the next fold exceeded the limits; below feature.Recovery there will be no other.
+	TooLarge bool
 }
 
 // HasContent reports whether readers can start with the fold. f may be nil.

@@ -109,7 +109,8 @@ func TestAFoldIsStoredButNoStreamAndNoUse(t *testing.T) {
 
 func TestSalvageReportsALostFold(t *testing.T) {
 	m := machineOf(t, foldCommands())
-	for _, name := range []Name{foldedName.Fold(), "v1/heir"} { // the content of one fold, and the description of another
+	// These hold the content of one fold, and the description of another.
+	for _, name := range []Name{foldedName.Fold(), "v1/heir"} {
 		s, _ := m.streams.Get(name)
 		m.streams.remove(s, m.generation, m.logIndex)
 	}

@@ -29,9 +29,11 @@ const EntryBytes = 512
 func MetadataMemory(key string, value []byte) int64 {
 	stored := int64(len(key)+len(value))*9/8 + 96 // allocations are rounded up
 	switch kind, _, _ := strings.Cut(key, "/"); {
-	case kind == "sub": // the scheduler's entry, its pattern in the index, and a few paths that wait
+	case kind == "sub":
+		// Count the scheduler's entry, its pattern in the index, and a few paths that wait.
 		return 2*stored + 3<<10
-	case kind == "link" && len(value) > 1 && value[1]&1 != 0: // an explicit link is also in the index and in the feed
+	case kind == "link" && len(value) > 1 && value[1]&1 != 0:
+		// An explicit link is also in the index and in the feed.
 		return 2*stored + 256
 	case kind == "link", kind == "finished":
 		return stored
@@ -61,8 +63,9 @@ func ExcessLimit(entries int) int64 { return max(int64(entries)*excessPerEntry, 
 
 // Excess is the total memory, in bytes, that large stream entries take beyond ordinaryBytes each.
 type Excess struct {
-	Idle   int64 // of idle streams; freed when their entries move to the on-disk index (see Spill)
-	Pinned int64 // of streams with unflushed bytes, and of forks being created; these must stay cached
+	Idle int64 // excess of idle streams; freed when Spill moves them to the on-disk index
+	// Pinned is the excess of streams with unflushed bytes, and of forks being created; these must stay cached.
+	Pinned int64
 }
 
 // Excess returns the memory that large stream entries in the cache take beyond the ordinary size.
@@ -83,7 +86,8 @@ func (e *Excess) add(s *state, sign int64) {
 func (s *state) footprint() int {
 	n := treeItemBytes + int(unsafe.Sizeof(*s)) + len(s.name) + len(s.cold)*int(unsafe.Sizeof(coldRange{}))
 	if s.media != nil {
-		n += len(s.media.contentType) // may be unshared, because at most maxMedia content types are interned
+		// The content type may be unshared, because at most maxMedia content types are interned.
+		n += len(s.media.contentType)
 	}
 	if s.digest != nil {
 		n += int(unsafe.Sizeof(*s.digest))

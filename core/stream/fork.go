@@ -185,11 +185,13 @@ func (m *Machine) detach(s *state) {
 		r.first = own
 		r.forgetDates()
 	}
-	if r.snapshot != nil && r.snapshot.At < r.first.Position { // the snapshot is useless without the bytes that follow it
+	if r.snapshot != nil && r.snapshot.At < r.first.Position {
+		// The snapshot is useless without the bytes that follow it.
 		m.dropSnapshot(s)
 		r.snapshot = nil
 	}
-	if r.fold != nil && r.fold.At < r.first.Position { // likewise
+	if r.fold != nil && r.fold.At < r.first.Position {
+		// The fold is useless without the bytes that follow it.
 		m.dropFold(s)
 	}
 }

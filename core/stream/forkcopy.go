@@ -91,7 +91,8 @@ func (m *Machine) copyChunk(c *Command) Result {
 	if err != nil || c.Position != dst.tail || uint64(len(c.Data)) > s.fork.At-dst.tail {
 		return Result{Err: err}
 	}
-	if s.pending { // renew the TTL: if the fork expired while copying, a retried create would start the copy over
+	if s.pending {
+		// Renew the TTL: if the fork expired while copying, a retried create would start the copy over.
 		s = m.mutable(s)
 		m.use(s, c.Now)
 	}

@@ -94,7 +94,8 @@ func TestBatchReadsBack(t *testing.T) {
 		t.Errorf("read back\n%+v\nwant\n%+v", got, want)
 	}
 	for i := range reflect.TypeFor[Command]().NumField() {
-		if name := reflect.TypeFor[Command]().Field(i).Name; !slices.Contains([]string{"Term", "Index", "Deferred", "Idempotent"}, name) && !anySet(want, i) { // those are not encoded
+		// The listed fields are not encoded.
+		if name := reflect.TypeFor[Command]().Field(i).Name; !slices.Contains([]string{"Term", "Index", "Deferred", "Idempotent"}, name) && !anySet(want, i) {
 			t.Errorf("no sample sets %s", reflect.TypeFor[Command]().Field(i).Name)
 		}
 	}

@@ -76,7 +76,8 @@ func (m *Machine) assignIdentity(s *state, c *Command) {
 	switch {
 	case c.Identity != "":
 		s.editExtra().identity = strings.Clone(c.Identity)
-	case m.removed != 0 && s.created <= m.removed: // created in the same millisecond as a removed stream, or the clock was set back
+	case m.removed != 0 && s.created <= m.removed:
+		// The stream was created in the same millisecond as a removed stream, or the clock was set back.
 		s.editExtra().identity = deriveIdentity(s.name, s.created, s.id)
 	}
 }

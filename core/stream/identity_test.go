@@ -97,7 +97,7 @@ func TestANameNeverRepeatsAnIdentity(t *testing.T) {
 	m, seen := NewMachine(0), make(map[string]bool)
 	for i, c := range []struct {
 		now     int64
-		expires bool // at once, instead of being deleted
+		expires bool // the stream expires at once, instead of being deleted
 		stores  bool
 	}{{1000, false, false}, {1000, false, true}, {2000, true, false}, {2000, false, true}, {1000, false, true}, {2001, false, false}} {
 		create := &Command{Op: OpCreate, Name: "v1/s", Now: c.now, Expiry: Forever()}

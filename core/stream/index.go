@@ -86,7 +86,8 @@ type Cursor interface {
 // time, and then the stream's name. The time is 0 for keyFragmented and keyRetained. The value is the byte 1 if the
 // stream has the property. An empty value is a tombstone, which cancels the same key in older tables.
 const (
-	keyDeadline   = 'd' // streams that expire, by expiry time; once expired, by latest removal time (see state.grace)
+	// keyDeadline indexes the streams that expire, by expiry time; once expired, by latest removal time (see state.grace).
+	keyDeadline   = 'd'
 	keyFragmented = 'f' // streams with more than FewRanges flushed ranges
 	keyExpired    = 'l' // expired streams, by the time at which they were found expired
 	keyEntry      = 'n'
@@ -187,14 +188,16 @@ func (s *state) checksum() uint64 {
 // layers is an immutable version of a group's index. A nil *layers is an empty index.
 type layers struct {
 	group uint32
-	share slot.Share // the group's slots; in tables from before a split, rows of other slots are ignored
-	stack []layer    // newest first; a row overrides rows with the same key in older layers
+	// share holds the group's slots; in tables from before a split, rows of other slots are ignored.
+	share slot.Share
+	stack []layer // newest first; a row overrides rows with the same key in older layers
 }
 
 // layer is one table of a group's index, with the information that the group needs to read it.
 type layer struct {
 	Table
-	group  uint32 // the group that wrote the table; its entries use that group's numbers for cold objects
+	// group is the group that wrote the table; its entries use that group's numbers for cold objects.
+	group  uint32
 	shared bool   // the table was written before a split, so it also has rows of other groups
 	rows   int    // approximate number of rows
 	newest uint64 // highest log index of a change or flush in the table
@@ -266,7 +269,8 @@ func (l *layers) decode(in *layer, name Name, value []byte, types *mediaTypes) (
 		return nil, indexError(in.Fail(fmt.Errorf("entry of %q: %w", name, ErrCodec)))
 	}
 	if s.absent {
-		s.name = nameOf(entryKey(name)) // copy the name: it may point into a log entry, which s would keep in memory
+		// Copy the name: it may point into a log entry, which s would keep in memory.
+		s.name = nameOf(entryKey(name))
 	}
 	if in.group != l.group {
 		for i := range s.cold {
@@ -305,7 +309,8 @@ func (l *layers) merge(stack []layer, from, to []byte, visit func(key, value []b
 		var first *head
 		for i := range heads {
 			switch h := &heads[i]; {
-			case !h.ok && h.in.Err() != nil: // continuing without this layer would expose outdated rows of older layers
+			case !h.ok && h.in.Err() != nil:
+				// Continuing without this layer would expose outdated rows of older layers.
 				return indexError(h.in.Err())
 			case h.ok && (first == nil || bytes.Compare(h.key, first.key) < 0):
 				first = h

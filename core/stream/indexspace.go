@@ -46,6 +46,7 @@ func (s *Snapshot) IndexSpace() (kept, freed int64, err error) {
 		return true
 	})
 	size := t.disk.size()
-	kept = int64(float64(size) * float64(live) / float64(all)) // as if all rows compressed equally well
+	// Assume that all rows compress equally well.
+	kept = int64(float64(size) * float64(live) / float64(all))
 	return kept, max(size-kept, 0), err
 }

@@ -13,7 +13,7 @@ const maxRecounted = 256
 // after a command.
 type observation struct {
 	rising [6]uint64 // counters that never decrease
-	stream progress  // of the stream that the command names
+	stream progress  // progress of the stream that the command names
 	child  *Child
 
 	entries int  // number of streams in the cache
@@ -97,13 +97,15 @@ func (m *Machine) checkCommand(c *Command, before observation) {
 		return
 	}
 	m.checkCache()
-	if m.child != nil && m.child != before.child { // a split: parent and child must add up to the parent's earlier totals
+	if m.child != nil && m.child != before.child {
+		// After a split, parent and child must add up to the parent's earlier totals.
 		child := m.child.live.Load()
 		child.checkCache()
 		after.rest.add(child)
 		after.entries += tree(&child.streams.cache).Len()
 	}
-	if !before.indexed || after.entries == before.entries { // otherwise the command has loaded streams from the index
+	// Skip this if the command has loaded streams from the index.
+	if !before.indexed || after.entries == before.entries {
 		invariants.Check(after.rest == before.rest, "the totals of a group, its buckets and its objects are the sums over the streams")
 	}
 }

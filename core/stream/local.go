@@ -6,20 +6,22 @@ import "strings"
 // recomputed from the replicated state when a machine is loaded. Raft snapshots do not contain it, except that
 // Snapshot.WriteLocal stores a few totals (see totals).
 type local struct {
-	memory      int64 // memory allocated for stream data
-	unflushed   int64 // bytes that are not yet in a cold object
-	dirty       lazyQueue[dirtyStream]
-	cached      lazyQueue[cachedRange]
-	deadlines   deadlines
-	expired     int // expired streams in their grace period
-	internal    int // internal streams, which hold stream snapshots and forks' copies of inherited bytes
-	overheads   overheads
-	metadata    int64 // sum of MetadataMemory
-	pins        map[uint64]*pin
-	media       mediaTypes
-	lastTicket  uint64
-	scanned     scanned
-	unspilled   int  // number of entries left in the cache when spillBatch last moved idle ones to disk
+	memory    int64 // memory allocated for stream data
+	unflushed int64 // bytes that are not yet in a cold object
+	dirty     lazyQueue[dirtyStream]
+	cached    lazyQueue[cachedRange]
+	deadlines deadlines
+	expired   int // expired streams in their grace period
+	// internal counts the internal streams, which hold stream snapshots and forks' copies of inherited bytes.
+	internal   int
+	overheads  overheads
+	metadata   int64 // sum of MetadataMemory
+	pins       map[uint64]*pin
+	media      mediaTypes
+	lastTicket uint64
+	scanned    scanned
+	// unspilled is the number of entries left in the cache when spillBatch last moved idle ones to disk.
+	unspilled   int
 	dropFlushed bool // evict bytes from memory as soon as they are flushed
 	hasher      *hasher
 }

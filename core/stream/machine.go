@@ -16,32 +16,39 @@ type Machine struct {
 	// with a Raft snapshot. An entry whose generation is below this one must be copied before it is changed.
 	generation uint32
 
-	share      slot.Share   // the slots whose streams and metadata entries the group has
-	movedSlots []MovedSlots // slots that splits have moved away; append only, because Raft snapshots share the slice
-	child      *Child       // initial state of the latest split's child; kept until the child has stored it on disk
+	share slot.Share // the slots whose streams and metadata entries the group has
+	// movedSlots lists the slots that splits have moved away; append only, because Raft snapshots share the slice.
+	movedSlots []MovedSlots
+	// child is the initial state of the latest split's child; kept until the child has stored it on disk.
+	child *Child
 
 	streams    streamSet
 	pending    sortedMap[Name, struct{}] // names of the pending forks: those still being created
 	lastStream uint64                    // the newest incarnation (stream ID)
-	removed    int64                     // latest creation time of a removed stream (see retireIdentity); 0 below feature.Identity
+	// removed is the latest creation time of a removed stream (see retireIdentity); 0 below feature.Identity.
+	removed int64
 
-	outbox     sortedMap[uint64, *Fork] // references of removed forks, to be released in their sources' groups
+	// outbox holds the references of removed forks, to be released in their sources' groups.
+	outbox     sortedMap[uint64, *Fork]
 	lastOutbox uint64
 
-	objects    sortedMap[uint64, object]
-	garbage    []uint64 // unreferenced objects, until OpSweep removes them; not changed in place: Raft snapshots share it
+	objects sortedMap[uint64, object]
+	// garbage lists unreferenced objects until OpSweep removes them. It is not changed in place, because Raft snapshots share it.
+	garbage    []uint64
 	lastObject uint64
-	shared     []sharedObjects // cold objects that child groups still reference; Raft snapshots share the slice
-	parent     uint32          // the parent group, or this group if no split created it
+	// shared lists the cold objects that child groups still reference; Raft snapshots share the slice.
+	shared []sharedObjects
+	parent uint32 // the parent group, or this group if no split created it
 
 	metadata    sortedMap[string, metadataEntry]
 	lastVersion uint64
 
 	accounts sortedMap[string, *account] // by bucket
 
-	time           int64  // time of the last successful command, in Unix milliseconds
-	now            int64  // time of the current command; not in Raft snapshots
-	logIndex       uint64 // log index of the current or last command, recorded in the streams that it changes; not replicated
+	time int64 // time of the last successful command, in Unix milliseconds
+	now  int64 // time of the current command; not in Raft snapshots
+	// logIndex is the log index of the current or last command, recorded in the streams that it changes; not replicated.
+	logIndex       uint64
 	featureVersion uint64 // the group's feature version
 
 	local local // derived, never replicated
@@ -54,9 +61,10 @@ type object struct {
 	size    int64
 
 	// The following fields can be recomputed from the streams. Compaction of cold objects uses them.
-	bytes int64  // total size of the referenced ranges
-	names int64  // total length of the stream names of those ranges, one name per range
-	since uint64 // log index; each stream with a range in the object was last changed or flushed at or after it
+	bytes int64 // total size of the referenced ranges
+	names int64 // total length of the stream names of those ranges, one name per range
+	// since is a log index; each stream with a range in the object was last changed or flushed at or after it.
+	since uint64
 }
 
 // count adds one flushed range to the object's counters, or subtracts it if sign is -1. name is the range's stream, and

@@ -77,11 +77,11 @@ type experiment struct {
 	*replicas             // the group that steps are about
 	groups    []*replicas // all groups
 
-	contentType string // of all streams
+	contentType string // content type of all streams
 
 	model *model
 	now   int64
-	ahead int64 // of the right time
+	ahead int64 // how far the clock is ahead of the true time
 	last  int64 // the latest that it ever was
 	refs  int
 	cold  map[objectKey][]byte
@@ -91,17 +91,17 @@ type experiment struct {
 type replicas struct {
 	machine  *Machine
 	twin     *Machine
-	flushes  []*Command      // so far
+	flushes  []*Command      // flush commands so far
 	objects  uint64          // numbered so far
-	entries  map[Name][]byte // of streams, in the manifest
-	base     Base            // what the manifest is
+	entries  map[Name][]byte // stream entries in the manifest
+	base     Base            // checkpoint that the manifest holds
 	spilling *Spill          // written, and not yet taken over
-	merging  *Merge          // likewise
+	merging  *Merge          // a merge that is written, but not yet installed
 
 	preparing *SplitPreparation // begun, and not yet scanned
 
 	frozen  *Snapshot // taken some time ago
-	written []byte    // what it looked like then
+	written []byte    // encoding of frozen when it was taken
 }
 
 // apply applies commands to both machines of the group that each belongs to. Commands that follow
@@ -161,7 +161,8 @@ func (x *experiment) applyEntry(t *rapid.T, m *Machine, entry []byte) (results [
 	err := EachInBatch(own, func(c *Command) {
 		expiryEvents := expiryChanges(m, c)
 		r, events := m.Apply(c, nil)
-		events = events[min(expiryEvents, len(events)):] // those tell that a stream is gone, or back
+		// Skip the expiry events, which report that a stream is gone, or back.
+		events = events[min(expiryEvents, len(events)):]
 		for _, e := range events {
 			if uint64(len(e.Data)) != e.To-e.From && !e.Gone && c.Op != OpActivate {
 				t.Fatalf("event %+v has %d bytes", e, len(e.Data))

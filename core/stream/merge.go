@@ -13,7 +13,7 @@ type Merge struct {
 	tableWriter
 	owner   *Machine
 	refs    tableRefs // references to the tables of disk
-	n       int       // how many of those are merged, from the newest on
+	n       int       // number of tables to merge, from the newest on
 	merged  layer
 	written bool
 }

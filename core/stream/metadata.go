@@ -19,7 +19,8 @@ func HomeOf(key string) string {
 	switch kind {
 	case "sub", "__ds": // a subscription; signing keys
 		return key
-	case "link", "finished": // a subscription's state for one stream; a subscription's record of finished streams
+	case "link", "finished":
+		// These are a subscription's state for one stream, and its record of finished streams.
 		id, _, _ := strings.Cut(rest, "/")
 		return "sub/" + id
 	}

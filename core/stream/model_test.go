@@ -29,16 +29,16 @@ type modelStream struct {
 	lapsed     int64 // when it was found expired; 0: it was not
 	seq        string
 	producers  map[string]Producer
-	answers    map[Producer]Records // to each append of a producer
+	answers    map[Producer]Records // response to each append of a producer
 	refs       map[string]bool
-	first      int // that clients may read
-	start      int // that is kept
+	first      int // first position that clients may read
+	start      int // first position that is kept
 	hashed     int // where the digest begins
 	snapshot   *Published
-	content    []byte // of the snapshot
+	content    []byte // content of the snapshot
 	source     *modelStream
 	ref        string
-	detached   bool // from its source, by a copy
+	detached   bool // a copy has detached the fork from its source
 	name       Name
 }
 

@@ -14,9 +14,10 @@ import (
 type slotMove struct {
 	from, to *Machine
 	totals   movingTotals
-	tickets  ticketSet // of the moved streams that have unflushed bytes
+	tickets  ticketSet // tickets of the moved streams that have unflushed bytes
 
-	dirty, cached, watched int // live entries of the moved streams in the flush, eviction and deadline queues
+	// dirty, cached and watched count the live entries of the moved streams in the flush, eviction and deadline queues.
+	dirty, cached, watched int
 }
 
 // ticketSet is a set of tickets, stored as a bitmap. A ticket is the serial number of an entry in the flush queue
@@ -102,7 +103,8 @@ func (p *slotMove) streams() {
 	to.excess = to.countExcess()
 	to.setDisk(from.disk.narrow(p.to.Group(), p.to.share))
 	from.setDisk(from.disk.narrow(p.from.Group(), p.from.share))
-	from.stampFloor, to.stampFloor = p.from.logIndex, p.from.logIndex // both groups' slots have changed, so their next checkpoints must be full
+	// Both groups' slots have changed, so their next checkpoints must be full.
+	from.stampFloor, to.stampFloor = p.from.logIndex, p.from.logIndex
 }
 
 func (p *slotMove) moves(name Name) bool { return p.to.share.HasKey(name.Affinity()) }
@@ -160,12 +162,14 @@ func (p *slotMove) moveCold(s *state) *state {
 	}
 	switch s.generation {
 	case p.to.generation:
-	case 0: // s matches its index row. The copy will too, since the child translates object numbers as it reads rows
+	case 0:
+		// s matches its index row. The copy will too, since the child translates object numbers as it reads rows.
 		s = s.clone(0)
 	default:
 		s = s.clone(p.to.generation)
 	}
-	s.cold = p.totals.translated(s.cold) // Raft snapshots may share the slice even if they do not share s
+	// Raft snapshots may share the slice even if they do not share s.
+	s.cold = p.totals.translated(s.cold)
 	return s
 }
 

@@ -110,7 +110,8 @@ func (n Name) Affinity() string {
 	if bucket == DefaultBucket || strings.Contains(rest, "/") {
 		return string(n)
 	}
-	return string(n[:min(len(bucket)+len("/")+len(key), len(n))]) // a forwarded command may have a name without a slash
+	// A forwarded command may have a name without a slash.
+	return string(n[:min(len(bucket)+len("/")+len(key), len(n))])
 }
 
 func checkSegment(segment string) error {

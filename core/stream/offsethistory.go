@@ -142,12 +142,14 @@ func (s *state) currentIncarnation() uint64 { return s.history.currentIncarnatio
 // The position must be at least as high as the position of every earlier call for this stream.
 func (s *state) renew(position, incarnation uint64) {
 	before := s.history
-	if before != nil && before.To == MaxOffset { // an earlier restore or migration has set the incarnation of future bytes
+	if before != nil && before.To == MaxOffset {
+		// An earlier restore or migration has set the incarnation of future bytes.
 		before = &OffsetHistory{To: position, Incarnation: before.Incarnation, Before: before.Before}
 	} else {
 		before = &OffsetHistory{To: position, Incarnation: s.id, Before: before}
 	}
-	if before.Before != nil && before.Before.To == position { // drop an empty range: the previous element ends at position
+	if before.Before != nil && before.Before.To == position {
+		// Drop an empty range: the previous element ends at position.
 		before = before.Before
 	}
 	s.history = &OffsetHistory{To: MaxOffset, Incarnation: incarnation, Before: before}

@@ -115,8 +115,8 @@ func TestResume(t *testing.T) {
 	info := s.info()
 	for lost, want := range map[Offset]Offset{
 		{12, 1}: {10, 1}, // lost by the first restore
-		{20, 2}: {15, 2}, // by the second
-		{12, 9}: {0, 1},  // of an unknown history
+		{20, 2}: {15, 2}, // lost by the second restore
+		{12, 9}: {0, 1},  // issued by an unknown history
 		{5, 2}:  {0, 1},  // never issued
 	} {
 		if got := info.Resume(lost); info.Check(lost) == nil || got != want || info.Check(got) != nil {

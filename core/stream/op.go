@@ -10,16 +10,18 @@ type Op uint8
 // The operations of a group. Values are part of the log format: they are never
 // reused.
 const (
-	OpCreate   Op = 1  // create a stream, or succeed if it exists with the same configuration
-	OpAppend   Op = 2  // append, append and close, or close
-	OpDelete   Op = 3  // delete, or soft-delete while forks refer to the stream
-	OpTouch    Op = 4  // a read renewed a sliding TTL
-	OpExpire   Op = 5  // check whether a stream has expired, or its grace period has ended
-	OpRetain   Op = 6  // give a fork a reference to its source, which keeps the inherited bytes alive
-	OpRelease  Op = 7  // a fork releases its reference to its source
-	OpActivate Op = 8  // make a pending fork visible, after its source has granted the reference
-	OpAbandon  Op = 9  // remove a pending fork whose source has refused the reference
-	OpSettle   Op = 10 // remove a fork's reference from Machine.outbox, after OpRelease has dropped it
+	OpCreate Op = 1 // create a stream, or succeed if it exists with the same configuration
+	OpAppend Op = 2 // append, append and close, or close
+	OpDelete Op = 3 // delete, or soft-delete while forks refer to the stream
+	OpTouch  Op = 4 // a read renewed a sliding TTL
+	OpExpire Op = 5 // check whether a stream has expired, or its grace period has ended
+	// OpRetain gives a fork a reference to its source, which keeps the inherited bytes alive.
+	OpRetain   Op = 6
+	OpRelease  Op = 7 // a fork releases its reference to its source
+	OpActivate Op = 8 // make a pending fork visible, after its source has granted the reference
+	OpAbandon  Op = 9 // remove a pending fork whose source has refused the reference
+	// OpSettle removes a fork's reference from Machine.outbox, after OpRelease has dropped it.
+	OpSettle   Op = 10
 	OpFlush    Op = 11 // record that ranges of streams are stored in a cold object
 	OpSweep    Op = 12 // record that unreferenced cold objects were deleted
 	OpMetadata Op = 13 // compare-and-set of the group's metadata entries
@@ -36,13 +38,16 @@ const (
 	OpBucket      Op = 22 // allow or forbid creating a bucket's streams in this group
 	OpDate        Op = 23 // record a stream's tail at the time of the command, for retention by age
 
-	OpCopy   Op = 24 // append to a fork's private copy of the bytes that it inherits from another bucket
+	// OpCopy appends to a fork's private copy of the bytes that it inherits from another bucket.
+	OpCopy   Op = 24
 	OpDetach Op = 25 // make that copy, once complete, the fork's source
 
 	OpFold Op = 27 // replace or remove the fold of a State stream
 
-	OpImport         Op = 30 // create a stream that is migrated from release 0.1, with the incarnation in ID
-	OpImportProducer Op = 31 // set the state of a migrated stream's producer; with Close, remove the producer
+	// OpImport creates a stream that is migrated from release 0.1, with the incarnation in ID.
+	OpImport Op = 30
+	// OpImportProducer sets the state of a migrated stream's producer; with Close, it removes the producer.
+	OpImportProducer Op = 31
 )
 
 // operations has a row for each Op. All code that treats operations by class reads this table. The rows are unkeyed
@@ -87,7 +92,8 @@ type properties struct {
 	checkpoint     checkpointRule
 	resend         resendRule
 	incarnation    incarnationRule
-	valid          func(*Command) bool // checks the command's fields before it is applied; nil if any values are safe
+	// valid checks the command's fields before it is applied; nil if any values are safe.
+	valid func(*Command) bool
 }
 
 // Each of these types is a column of the operations table, and has its own constants below. The constants start at 1.
@@ -102,9 +108,10 @@ type (
 )
 
 const (
-	byClient  proposerRule = iota + 1 // clients request the operation; edge servers may propose it as well as nodes
-	byNode                            // only nodes may propose it
-	forClient                         // like byNode, but a client's read or fork causes it
+	// byClient means that clients request the operation; edge servers may propose it as well as nodes.
+	byClient  proposerRule = iota + 1
+	byNode                 // only nodes may propose it
+	forClient              // like byNode, but a client's read or fork causes it
 )
 
 const (
@@ -121,24 +128,29 @@ const (
 )
 
 const (
-	noQuota     quotaRule = iota + 1 // no check of bucket limits (those on subscriptions are checked before OpMetadata)
-	byteQuota                        // may add bytes to a bucket
-	streamQuota                      // may add a stream, and bytes
+	// noQuota means no check of bucket limits (those on subscriptions are checked before OpMetadata).
+	noQuota     quotaRule = iota + 1
+	byteQuota             // may add bytes to a bucket
+	streamQuota           // may add a stream, and bytes
 )
 
 const (
-	checkpointed checkpointRule = iota + 1 // the object store is out of date until a checkpoint has the change
-	bookkeeping                            // a restore that lacks the change loses nothing that clients can see
+	// checkpointed means that the object store is out of date until a checkpoint has the change.
+	checkpointed checkpointRule = iota + 1
+	// bookkeeping means that a restore that lacks the change loses nothing that clients can see.
+	bookkeeping
 )
 
 const (
-	sendOnce   resendRule = iota + 1 // resent after an unknown outcome only if it has a producer, which reveals duplicates
-	resendable                       // applying it twice is harmless
+	// sendOnce means that the command is resent after an unknown outcome only if it has a producer, which reveals duplicates.
+	sendOnce   resendRule = iota + 1
+	resendable            // applying it twice is harmless
 )
 
 const (
-	noIncarnation  incarnationRule = iota + 1
-	newIncarnation                 // may allocate an incarnation, for a stream or an internal stream
+	noIncarnation incarnationRule = iota + 1
+	// newIncarnation means that the operation may allocate an incarnation, for a stream or an internal stream.
+	newIncarnation
 )
 
 // properties returns the operation's row of the operations table. Another node may send an operation that this build

@@ -14,9 +14,11 @@ import (
 // pin. The code that runs the child's machine must find such pins with Machine.Pinned, and release them later.
 type pin struct {
 	readers int
-	removed *state      // the stream's last state; nil until it is removed, and after Evict has dropped it
+	// removed is the stream's last state; nil until it is removed, and after Evict has dropped it.
+	removed *state
 	trimmed []untrimmed // oldest first
-	copyID  uint64      // for a fork: the incarnation of its private copy of inherited bytes, if that is pinned too
+	// copyID is the incarnation of a fork's private copy of inherited bytes, if that is pinned too.
+	copyID uint64
 }
 
 // untrimmed is a copy of a stream's state from just before a trim. It is kept while the stream is pinned (see Pin), so

@@ -14,17 +14,18 @@ type Span struct {
 	From uint64
 	To   uint64
 
-	Hot       [][]byte      // shares the stream's memory; never changes
-	Blocks    []*ring.Block // the large allocations that Hot points into; nil in a plan from another node
+	Hot [][]byte // shares the stream's memory; never changes
+	// Blocks are the large allocations that Hot points into; nil in a plan from another node.
+	Blocks    []*ring.Block
 	Cold      *Cold
 	Inherited *Fork // read [From, To) of Inherited.Source, incarnation SourceID
 }
 
 // Cold is the location of a span in a cold object. It is complete, so it stays valid when the stream moves to another group.
 type Cold struct {
-	Group  uint32 // that made the plan; other groups use the same numbers for other objects
-	Object uint64 // as Group numbers it (see ObjectOwner)
-	Offset uint64 // of the span's first byte in the object
+	Group  uint32 // group that made the plan; object numbers are specific to a group
+	Object uint64 // object number in Group (see ObjectOwner)
+	Offset uint64 // offset of the span's first byte in the object
 }
 
 // Plan lists the locations of the bytes [From, To) of a stream, in order and without gaps. Building a plan copies no

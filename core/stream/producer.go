@@ -4,8 +4,8 @@ type verdict int
 
 const (
 	fresh     verdict = iota // a new append; it is valid unless check also returns an error
-	duplicate                // was appended before
-	stale                    // has an older epoch than the producer's current one
+	duplicate                // the append was accepted before
+	stale                    // the append's epoch is older than the producer's current one
 )
 
 // producer is the state of one idempotent producer in a stream.
@@ -14,7 +14,8 @@ type producer struct {
 	epoch uint64
 	seq   uint64
 	next  uint64 // the stream's tail after this producer's last accepted append
-	used  int64  // time of the last accepted or duplicate append, in Unix milliseconds; never decreases
+	// used is the time of the last accepted or duplicate append, in Unix milliseconds; never decreases.
+	used int64
 
 	ranges *recordRanges // nil if the stream does not count records
 }

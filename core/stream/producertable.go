@@ -10,8 +10,9 @@ import (
 // producerTable holds producers by id. Most streams have one or two, for which
 // a slice takes the least memory.
 type producerTable struct {
-	few  []producer    // sorted; at most fewProducers
-	many *producerTree // used instead of the slice, permanently, once there are more than fewProducers
+	few []producer // sorted; at most fewProducers
+	// many is used instead of the slice, permanently, once there are more than fewProducers.
+	many *producerTree
 }
 
 // fewProducers is the largest number of producers for which a linear search is as fast as a tree.
@@ -137,7 +138,7 @@ func (t *producerTable) clone() producerTable {
 // An update replaces a producer's entry and never modifies it, so clones can share the entries.
 type producerTree struct {
 	byID  sortedMap[string, *producer]
-	byUse *producersByUse // the same entries, the longest idle first; nil until it is needed
+	byUse *producersByUse // byID's entries, the longest idle first; nil until it is needed
 	bytes int             // estimated memory of all the producers
 }
 

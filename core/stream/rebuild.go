@@ -16,7 +16,8 @@ type Rebuild struct{ in restorer }
 // Cut.Metadata. The result has no streams yet; call Add for each. index may be nil. The error wraps ErrCodec
 // or formats.ErrNewer.
 func NewRebuild(index *Index, state, metadata []byte) (*Rebuild, error) {
-	r := &Rebuild{restorer{m: NewMachine(0)}} // 0 is a placeholder: decoding state below sets the group number
+	// 0 is a placeholder: decoding state below sets the group number.
+	r := &Rebuild{restorer{m: NewMachine(0)}}
 	r.in.m.UseIndex(index)
 	for _, items := range [][]byte{state, metadata} {
 		for in := bytes.NewReader(items); in.Len() > 0; {

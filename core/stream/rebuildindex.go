@@ -39,7 +39,8 @@ func (s *Snapshot) RebuildIndex(eachEntry func(add func(entry []byte) error) err
 	}
 	err := eachEntry(func(entry []byte) error {
 		e, err := DecodeEntry(entry)
-		if err != nil || e.state.pending { // skip pending forks: they stay in memory, and are never in the index
+		if err != nil || e.state.pending {
+			// Skip pending forks: they stay in memory, and are never in the index.
 			return err
 		}
 		return set(e.state)

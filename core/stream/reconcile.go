@@ -27,7 +27,8 @@ type Lost struct {
 func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost) {
 	r := &reconciliation{groups: groups, groupOf: groupOf}
 	for _, m := range groups {
-		m.updateRetained(func(s *state) bool { return s.pending }, m.drop) // no client has seen a pending fork
+		// No client has seen a pending fork.
+		m.updateRetained(func(s *state) bool { return s.pending }, m.drop)
 		m.adoptCopies()
 		m.updateRetained(func(s *state) bool { return len(s.refs()) > 0 }, func(s *state) { s.editExtra().refs = nil })
 	}
@@ -38,7 +39,8 @@ func Reconcile(groups []*Machine, groupOf func(Name) int, now int64) (lost Lost)
 	InParallel(groups, func(_ int, m *Machine) { m.resumeAll(now) })
 	rebuildShared(groups)
 	InParallel(groups, func(_ int, m *Machine) {
-		tree(&m.outbox).Clear() // nothing is left to release: the references were rebuilt from the existing forks
+		// Nothing is left to release: the references were rebuilt from the existing forks.
+		tree(&m.outbox).Clear()
 		m.local.rebuild(m)
 	})
 	return lost
@@ -143,7 +145,8 @@ func (r *reconciliation) addReferences() {
 		clear(batch)
 	}
 	for _, m := range r.groups {
-		frozen := m.Freeze() // iterate over a frozen copy, because the flush function above changes m
+		// Iterate over a frozen copy, because the flush function above changes m.
+		frozen := m.Freeze()
 		frozen.streams.eachRetained(func(s *state) bool {
 			if s.isFork() {
 				batch[s.fork.Source] = append(batch[s.fork.Source], s.fork.Ref)

@@ -198,7 +198,8 @@ func TestReconcileKeepsFewEntriesInMemory(t *testing.T) {
 			p.apply(source, Command{Op: OpRetain, ID: info.ID, Ref: "ref"}).Err, p.apply(fork, Command{Op: OpActivate, Ref: "ref"}).Err,
 			p.apply(source, Command{Op: OpDelete}).Err)
 		if i%2 == 0 {
-			err = errors.Join(err, p.apply(fork, Command{Op: OpDelete}).Err) // its source has not heard of that
+			// The fork's source is not notified of this deletion.
+			err = errors.Join(err, p.apply(fork, Command{Op: OpDelete}).Err)
 		}
 		if err != nil {
 			t.Fatal(err)

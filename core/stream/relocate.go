@@ -5,8 +5,9 @@ import "slices"
 // Relocation says that a restore has stored a part of one flushed range in another object of the stream's group.
 type Relocation struct {
 	FlushedRange
-	Object  uint64
-	Records uint64 // that end in the part. If the stream counts records, the part must begin or end with the range
+	Object uint64
+	// Records counts the records that end in the part. If the stream counts records, the part must begin or end with the range.
+	Records uint64
 }
 
 // Relocate records the new locations of bytes in the reconciled groups of a restore. moves is indexed by group, and size

@@ -101,7 +101,7 @@ func (m *Machine) AsFallback(applied uint64) *Fallback {
 // damagedIndex is a view of a group's streams after damage to some of its index tables. It shows the stream entries
 // that can still be read.
 type damagedIndex struct {
-	streams *streamSet // each damaged table is replaced by its readable rows
+	streams *streamSet // the streams, with each damaged table replaced by its readable rows
 	remains []*Remains // for each table of the index, its readable part; nil if the table is intact
 	newest  uint64     // no lost row has changed after this log index
 	err     error      // an error from reading the remaining rows
@@ -213,7 +213,8 @@ func (d *damagedIndex) rebuild(m *Machine, f *Fallback) error {
 	}
 	m.streams.cache = copyTree(&d.streams.cache)
 	m.streams.setDisk(fresh.streams.disk)
-	fresh.streams.eachCached(func(s *state) { // if f is another replica, it can supply streams with unflushed bytes, which stay in memory
+	// If f is another replica, it can supply streams with unflushed bytes, which stay in memory.
+	fresh.streams.eachCached(func(s *state) {
 		s.generation = m.generation
 		m.streams.set(s)
 	})

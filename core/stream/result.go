@@ -13,11 +13,14 @@ type Result struct {
 	Duplicate bool // OpAppend: the stream had already accepted this append from the producer
 	Next      Offset
 	Closed    bool
-	Records   Records  // OpAppend, if records are counted: the appended range; after a refusal, an empty range at the tail
-	Producer  Producer // the producer's current epoch and highest accepted sequence number
-	Info      *Info    // set by OpCreate, OpActivate, OpAbandon and a few others; for OpRetain, it describes the fork's source
-	Parts     []Result // OpTransaction: the result of each append
-	Pending   *Fork    // OpCreate: the fork is pending, and the caller must complete it (see fork.go)
+	// Records is the range that OpAppend appended, if records are counted; after a refusal, it is an empty range at the tail.
+	Records  Records
+	Producer Producer // the producer's current epoch and highest accepted sequence number
+	// Info is set by OpCreate, OpActivate, OpAbandon and a few others; for OpRetain, it describes the fork's source.
+	Info  *Info
+	Parts []Result // OpTransaction: the result of each append
+	// Pending is set by OpCreate if the fork is pending; the caller must complete it (see fork.go).
+	Pending *Fork
 }
 
 // Event is a change of a stream that live readers must see. Data points into the stream's in-memory buffer, and must
@@ -29,42 +32,56 @@ type Event struct {
 	To     uint64
 	Data   []byte // the bytes [From, To), or nil if readers must read them from the stream
 	Closed bool   // the stream is closed and To is its final offset
-	Gone   bool   // the stream was deleted or has expired; sent again if a new stream replaces the expired one
+	// Gone means that the stream was deleted or has expired; sent again if a new stream replaces the expired one.
+	Gone bool
 
 	Attributes bool // only the attributes have changed, which does not concern readers
 }
 
 // Info is an immutable description of a stream at one point in time.
 type Info struct {
-	Name        Name
-	ID          uint64 // incarnation, unique in the cluster; a later stream of the same name has a higher one
+	Name Name
+	// ID is the incarnation, unique in the cluster; a later stream of the same name has a higher one.
+	ID          uint64
 	ContentType string
-	JSON        bool // ContentType is application/json, so the data is messages in stored form (see FrameJSON)
-	Base        uint64
-	Tail        uint64
-	Closed      bool
-	Created     int64 // Unix milliseconds
-	Expiry      Expiry
-	History     *OffsetHistory `json:"Past"` // not to be modified; nil for most streams
-	Fork        *Fork          // not to be modified; nil unless the stream is a fork
-	First       uint64         `json:",omitempty"` // earliest position that clients may read
-	FirstRecord uint64         `json:",omitempty"` // JSON streams: the number of the message at First
-	Snapshot    *Published     `json:",omitempty"` // the current stream snapshot, or nil; not to be modified
-	Counted     bool           `json:",omitempty"` // the stream counts its messages, so Records is valid
-	Records     uint64         `json:",omitempty"` // JSON streams: the number of messages, which is also the next message's number
-	Digest      *Digest        `json:"-"`          // hash of the bytes up to Tail; nil if the stream predates digests and has not grown since
-	Attributes  string         `json:",omitempty"` // set only by Stat
-	Touched     int64          `json:",omitempty"` // last write or TTL renewal, in Unix milliseconds; set only in listings and by a node's Head method
-	Dates       []Dated        `json:"-"`          // earlier tails, with their times; read-only; set only in listings of a local replica
-	Age         int64          `json:"-"`          // edge servers only: seconds since this Info was known to be current
-	Unconfirmed bool           `json:"-"`          // from a replica without a leader, or an open stream's checkpoint: Tail and Closed may be outdated
+	// JSON means that ContentType is application/json, so the data is messages in stored form (see FrameJSON).
+	JSON    bool
+	Base    uint64
+	Tail    uint64
+	Closed  bool
+	Created int64 // Unix milliseconds
+	Expiry  Expiry
+	History *OffsetHistory `json:"Past"` // read-only; nil for most streams
+	Fork    *Fork          // not to be modified; nil unless the stream is a fork
+	First   uint64         `json:",omitempty"` // earliest position that clients may read
+	// FirstRecord is the number of the message at First, in a JSON stream.
+	FirstRecord uint64 `json:",omitempty"`
+	// Snapshot is the current stream snapshot, or nil; not to be modified.
+	Snapshot *Published `json:",omitempty"`
+	// Counted means that the stream counts its messages, so Records is valid.
+	Counted bool `json:",omitempty"`
+	// Records is the number of messages in a JSON stream, which is also the next message's number.
+	Records uint64 `json:",omitempty"`
+	// Digest is the hash of the bytes up to Tail; nil if the stream predates digests and has not grown since.
+	Digest     *Digest `json:"-"`
+	Attributes string  `json:",omitempty"` // set only by Stat
+	// Touched is the time of the last write or TTL renewal, in Unix milliseconds; set only in listings and by a node's Head method.
+	Touched int64 `json:",omitempty"`
+	// Dates holds earlier tails, with their times; read-only; set only in listings of a local replica.
+	Dates []Dated `json:"-"`
+	// Age is the number of seconds since this Info was known to be current; set only on edge servers.
+	Age int64 `json:"-"`
+	// Unconfirmed means that this Info is from a replica without a leader, or an open stream's checkpoint: Tail and Closed may be outdated.
+	Unconfirmed bool `json:"-"`
 
 	StoredIdentity string `json:",omitempty"` // empty for most streams: use Identity
 
 	Charge *Charge `json:",omitempty"` // set only by ListCharged
 
-	Fold   *Fold `json:"-"` // the current fold, or nil; not to be modified; not set in results and in listings of other nodes
-	Folded bool  `json:"-"` // set only in a page that begins in the fold: positions before Fold.At are then those of the fold
+	// Fold is the current fold, or nil; not to be modified; not set in results and in listings of other nodes.
+	Fold *Fold `json:"-"`
+	// Folded is set only in a page that begins in the fold: positions before Fold.At are then those of the fold.
+	Folded bool `json:"-"`
 }
 
 // ErrTooManyTemporaryProducers means that a stream has reached its limit of temporary producers. It wraps

@@ -28,8 +28,9 @@ import (
 // the replay gave the stream that same incarnation, all guesses up to the stream's creation were right. If a stream was
 // created after a guess, and its incarnation is never confirmed, the recovery gives it new offsets.
 type Salvage struct {
-	m        *Machine
-	repaired []string      // the damaged files of the index; reported as repaired only if nothing is lost
+	m *Machine
+	// repaired lists the damaged files of the index; reported as repaired only if nothing is lost.
+	repaired []string
 	index    *damagedIndex // nil if no stream entry is lost
 
 	// from and to are log indexes that say how recent the stream entries from the Fallback are. Those entries include
@@ -40,11 +41,16 @@ type Salvage struct {
 	// entries that the index has lost.
 	from, to uint64
 
-	frozen  map[Name]bool   // true: skip the stream's commands, as one was lost. false: the replay created the stream
-	assumed map[Name]uint64 // the incarnation of each stream whose OpCreate is only guessed to have created it
-	created map[Name]uint64 // the incarnation of each stream that was created while a guess was unconfirmed
-	refused map[Name]bool   // streams in created that refused a command naming a lower incarnation than their own
-	fenced  bool            // a bucket was closed to new streams: it looked empty, but may have had lost ones
+	// frozen is true for a stream whose commands are skipped because one was lost, and false for a stream that the replay created.
+	frozen map[Name]bool
+	// assumed holds the incarnation of each stream whose OpCreate is only guessed to have created it.
+	assumed map[Name]uint64
+	// created holds the incarnation of each stream that was created while a guess was unconfirmed.
+	created map[Name]uint64
+	// refused holds the streams in created that refused a command naming a lower incarnation than their own.
+	refused map[Name]bool
+	// fenced means that a bucket was closed to new streams: it looked empty, but may have had lost ones.
+	fenced bool
 
 	confirmed uint64 // incarnations up to this one are known to match the original ones
 	doubted   uint64 // the value of the incarnation counter after the latest guess
@@ -62,7 +68,8 @@ func NewSalvage(m *Machine, child *Child, f *Fallback) (*Salvage, error) {
 		return child.salvage.clone(m), nil
 	}
 	v := &Salvage{m: m, frozen: map[Name]bool{}, assumed: map[Name]uint64{}, created: map[Name]uint64{}, refused: map[Name]bool{}}
-	if f != nil && f.Share != m.share { // f is for other slots, so it may lack streams of m: use its entries, but not From and To
+	if f != nil && f.Share != m.share {
+		// f is for other slots, so it may lack streams of m: use its entries, but not From and To.
 		f = &Fallback{each: f.each}
 	}
 	// If there is damage, original is not released, because the Salvage reads the intact tables until it ends.
@@ -129,7 +136,8 @@ func (v *Salvage) Apply(c *Command, events []Event) []Event {
 		return events
 	}
 	before, child := m.lastStream, m.child
-	r, events := m.applyUnchecked(c, events) // skip the invariant checks: the counters of cold objects are wrong until Settle
+	// Skip the invariant checks: the counters of cold objects are wrong until Settle.
+	r, events := m.applyUnchecked(c, events)
 	v.applied(c, r, doubtful, before)
 	if m.child != child && m.child != nil {
 		m.child.salvage = v.clone(nil)
@@ -199,7 +207,8 @@ func (v *Salvage) skip(c *Command, names []Name) {
 	}
 	if c.Op == OpCreate && c.Index <= v.from && c.Snapshot == nil && c.Fold == nil && !v.unconfirmed() {
 		switch s, ok := v.m.streams.Get(c.Name); {
-		case ok && !v.frozen[c.Name] && s.id <= v.m.lastStream: // the create found the existing stream, and allocated nothing
+		case ok && !v.frozen[c.Name] && s.id <= v.m.lastStream:
+			// The create found the existing stream, and allocated nothing.
 			return
 		case ok && !v.frozen[c.Name] && s.id == v.m.lastStream+MaxGroups:
 			v.m.lastStream = s.id
@@ -288,9 +297,10 @@ func (v *Salvage) confirm(c *Command) {
 
 // Salvaged reports the outcome of a Salvage.
 type Salvaged struct {
-	Repaired    []string // damaged files whose entries are all recovered
-	Losses      []error
-	Unconfirmed []Name // streams whose incarnation may differ from the original; pass them to Renew with AllOffsets
+	Repaired []string // damaged files whose entries are all recovered
+	Losses   []error
+	// Unconfirmed lists the streams whose incarnation may differ from the original; pass them to Renew with AllOffsets.
+	Unconfirmed []Name
 }
 
 // Finish ends the replay, and reports what was lost. It also removes each stream snapshot whose description or content

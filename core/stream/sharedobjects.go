@@ -92,7 +92,8 @@ func rebuildShared(groups []*Machine) {
 		if m.parent == m.Group() { // its state is lost, and nothing else has named its parent
 			m.parent = 0
 		}
-		for _, id := range foreignIDs { // references propagate only to lower group numbers, so the parent must not be below an owner
+		// References propagate only to lower group numbers, so the parent must not be below an owner.
+		for _, id := range foreignIDs {
 			owner, _ := ObjectOwner(m.Group(), id)
 			m.parent = max(m.parent, owner)
 		}

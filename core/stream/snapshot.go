@@ -75,11 +75,14 @@ const (
 	unsplitVersion  = 3
 	splitVersion    = 4
 	feature1Version = 5
-	migratedVersion = 6  // may have offsets in the format of release 0.1, which release 0.2 would format wrongly
-	feature2Version = 7  // for feature version 2; keeps release 0.2 from loading the state and applying older rules
-	localVersion    = 8  // a local snapshot, which is never sent to another node: see WriteLocal
-	feature3Version = 9  // for feature version 3; keeps release 0.3 from loading the state and applying older rules
-	feature4Version = 10 // for feature version 4; may have folds
+	// migratedVersion may have offsets in the format of release 0.1, which release 0.2 would format wrongly.
+	migratedVersion = 6
+	// feature2Version is for feature version 2. It keeps release 0.2 from loading the state and applying older rules.
+	feature2Version = 7
+	localVersion    = 8 // a local snapshot, which is never sent to another node: see WriteLocal
+	// feature3Version is for feature version 3. It keeps release 0.3 from loading the state and applying older rules.
+	feature3Version = 9
+	feature4Version = 10 // format for feature version 4; may have folds
 	// maxSnapshotItem bounds the encoding of one item. Stream data is divided into items of about hotItemBytes, but an
 	// append is never divided.
 	maxSnapshotItem = 256 << 20
@@ -97,7 +100,8 @@ const (
 	itemHot   // unflushed bytes of the preceding stream
 	itemSlots // this kind and the following ones exist from format version 4 on
 	itemShared
-	itemChild // during a split, ends the parent's items in place of itemEnd; the child's snapshot follows
+	// itemChild, during a split, ends the parent's items in place of itemEnd; the child's snapshot follows.
+	itemChild
 	itemAccount
 	itemIndex // this kind and the following ones exist only in local snapshots (version 8)
 	itemUsage
@@ -296,7 +300,7 @@ type restorer struct {
 	last  *state // the last stream read, whose unflushed bytes may follow as itemHot
 	// put, if not nil, takes the idle streams instead of the cache.
 	put    func(*state) error
-	failed error // of put
+	failed error // error from put
 }
 
 // read decodes one item of the snapshot into the machine. Before it adds a stream, it may move the streams read so far

@@ -12,10 +12,11 @@ import (
 // spill at a time.
 type Spill struct {
 	tableWriter
-	owner          *Machine
-	from           *streamSet
-	bulk           bool // many more spills follow; see bulkTables
-	skipOldEntries bool // no cached entry replaces one that has secondary keys, so the old entries need not be read
+	owner *Machine
+	from  *streamSet
+	bulk  bool // many more spills follow; see bulkTables
+	// skipOldEntries means that no cached entry replaces one that has secondary keys, so the old entries need not be read.
+	skipOldEntries bool
 
 	idle    []idleEntry // sorted by name
 	written bool
@@ -27,9 +28,9 @@ type Spill struct {
 type tableWriter struct {
 	SpillOptions
 	index      *Index
-	disk       *layers // as of the beginning
+	disk       *layers // the index tables when the work began
 	group      uint32
-	stampFloor uint64 // of the newest tombstone that was dropped
+	stampFloor uint64 // stamp of the newest tombstone that was dropped
 }
 
 func (m *Machine) newTableWriter(o SpillOptions) tableWriter {
@@ -190,7 +191,8 @@ func (p *Spill) changes() (rows []row, err error) {
 		case !s.mustStayCached():
 			p.idle = append(p.idle, idleEntry{s, s.checksum()})
 		case p.Rewrite:
-			next = &state{name: s.name, absent: true} // drop the outdated row; the current version stays in the cache
+			// Drop the outdated row; the current version stays in the cache.
+			next = &state{name: s.name, absent: true}
 		default:
 			return true
 		}
@@ -287,7 +289,8 @@ func (m *Machine) EndSpill(p *Spill) bool {
 	defer p.from.refs.release()
 	defer p.created.release()
 	t, l := &m.streams, &m.local
-	if m != p.owner || t.disk != p.from.disk || t.stampFloor != p.from.stampFloor { // the state was replaced, split or repaired
+	if m != p.owner || t.disk != p.from.disk || t.stampFloor != p.from.stampFloor {
+		// The state was replaced, split or repaired.
 		return false
 	}
 	idle := p.idle
@@ -402,7 +405,8 @@ func (m *Machine) updateAmong(scan func(*streamSet, func(Name, *state) bool), se
 		}
 		return m.spillBatch() == nil
 	})
-	if err := before.err(); err != nil { // record the error in m: after a spill, m may no longer have the damaged table
+	if err := before.err(); err != nil {
+		// Record the error in m: after a spill, m may no longer have the damaged table.
 		m.streams.broken = err
 	}
 }

@@ -211,7 +211,8 @@ func (m *Machine) moved(c *Command) error {
 	if c.Name != "" {
 		return m.checkKey(c.Name.Affinity())
 	}
-	if c.Metadata != nil && len(c.Metadata.Sets) > 0 { // a batch has only one slot, so check its first key
+	if c.Metadata != nil && len(c.Metadata.Sets) > 0 {
+		// A batch has only one slot, so check its first key.
 		return m.CheckHome(HomeOf(c.Metadata.Sets[0].Key))
 	}
 	return nil
@@ -233,7 +234,8 @@ func (m *Machine) checkKey(key string) error {
 // ErrMoved or ErrIndex.
 func (m *Machine) find(name Name) (*state, error) {
 	s, ok := m.streams.Get(name)
-	if err := m.Err(); err != nil { // fail even for a cached stream: it may be stale, because a machine with a damaged index applies no commands
+	if err := m.Err(); err != nil {
+		// Fail even for a cached stream: it may be stale, because a machine with a damaged index applies no commands.
 		return nil, err
 	}
 	if ok {

@@ -22,7 +22,7 @@ import (
 // A preparation is only an optimization. A replica without one counts while it applies the split, with the same result.
 type SplitPreparation struct {
 	from    *streamSet
-	scanned movingTotals // of the streams that were idle at the beginning
+	scanned movingTotals // totals of the streams that were idle at the beginning
 	failed  error
 	live    *preparedSplit
 }
@@ -123,7 +123,8 @@ type movingTotals struct {
 
 	streams, internal, expired int
 	buckets                    map[string]bucketTotals
-	objects                    map[uint64]object // the counters of the moving ranges, by the parent's object numbers
+	// objects holds the counters of the moving ranges, by the parent's object numbers.
+	objects map[uint64]object
 
 	// These are the parts of streamSet.sum. They differ because the child has other numbers for the cold objects.
 	parentSum, childSum uint64
@@ -131,7 +132,8 @@ type movingTotals struct {
 
 // bucketTotals is the moving part of a bucket's usage.
 type bucketTotals struct {
-	entries        int64 // the child gets an account for the bucket even if these count toward nothing else
+	// entries counts the moving entries. The child gets an account for the bucket even if they count toward nothing else.
+	entries        int64
 	streams, bytes int64
 	overhead       Overhead
 }

@@ -17,7 +17,8 @@ type state struct {
 	closed  bool
 	deleted bool // soft-deleted: only forks read it
 	pending bool // a pending fork: its creation is not complete
-	counted bool // whether the records field holds the number of JSON messages, including inherited ones
+	// counted reports whether the records field holds the number of JSON messages, including inherited ones.
+	counted bool
 	absent  bool // a tombstone: there is no stream of this name. Only streamSet has these
 
 	changing bool // the command in progress may change it: see streamSet.beginChange
@@ -38,14 +39,18 @@ type state struct {
 
 	*writers // nil until an append has a producer or a Stream-Seq
 
-	history *OffsetHistory // positions whose offsets carry an incarnation other than id; nil for most streams
+	// history lists the positions whose offsets carry an incarnation other than id; nil for most streams.
+	history *OffsetHistory
 	fork    *Fork
 	extra   *extraFields // nil for most streams
 
 	// The remaining fields are never replicated.
-	changed    uint64 // log index of the last change; a flush counts only if it relocates already flushed bytes
+
+	// changed is the log index of the last change; a flush counts only if it relocates already flushed bytes.
+	changed    uint64
 	flushStamp uint64 // log index of the last flush
-	ticket     uint64 // identifies the stream's item in local.dirty, the queue of streams to flush; 0: not queued
+	// ticket identifies the stream's item in local.dirty, the queue of streams to flush; 0: not queued.
+	ticket uint64
 }
 
 // writers holds a stream's last Stream-Seq and its producers. It is allocated separately to save memory, because most
@@ -191,16 +196,18 @@ func (s *state) info() Info {
 
 // extraFields holds the optional fields of a stream. It is nil for most streams, to save memory.
 type extraFields struct {
-	refs     []string   // the Fork.Ref of each fork that reads this stream
-	before   uint64     // number of records that a fork inherits
-	first    Mark       // the first byte that clients may read
-	start    Mark       // the first byte still stored; less than the field first while forks keep trimmed bytes
+	refs   []string // the Fork.Ref of each fork that reads this stream
+	before uint64   // number of records that a fork inherits
+	first  Mark     // the first byte that clients may read
+	// start is the first byte still stored; less than the field first while forks keep trimmed bytes.
+	start    Mark
 	snapshot *Published // the current stream snapshot, or nil
 	fold     *Fold      // the current fold, or nil
 
 	identity   string // empty if the identity is derived from the name and creation time
 	attributes string
-	dates      []Dated // record the age of the stream's bytes; ascending; only in buckets with retention by age
+	// dates record the age of the stream's bytes; ascending; only in buckets with retention by age.
+	dates []Dated
 }
 
 func (r *extraFields) clone() *extraFields {
@@ -208,7 +215,8 @@ func (r *extraFields) clone() *extraFields {
 		return nil
 	}
 	c := *r
-	c.refs = slices.Clone(r.refs) // dates needs no copy, because that slice is never changed in place
+	// dates needs no copy, because that slice is never changed in place.
+	c.refs = slices.Clone(r.refs)
 	return &c
 }
 

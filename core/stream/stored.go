@@ -5,14 +5,14 @@ import "slices"
 // Stored describes a stream and its flushed ranges, with their record counts. A repair needs more than Flushed has.
 type Stored struct {
 	Info   Info
-	Ranges []StoredRange // in stream order, without gaps
+	Ranges []StoredRange // contiguous ranges in stream order
 }
 
 // StoredRange is a flushed range. Its marks have no records if the stream does not count them.
 type StoredRange struct {
 	From, To Mark
 	Object   uint64
-	Offset   uint64 // of From in the object
+	Offset   uint64 // offset of From in the object
 }
 
 // Stored describes a stream, even one that clients cannot see. It returns nil if there is none; check Err then.

@@ -21,24 +21,29 @@ type streamSet struct {
 	refs  tableRefs // references to those tables
 	index *Index
 
-	count int    // of streams
-	sum   uint64 // sum of the checksums of the streams that have not changed since they were written to the index
+	count int // number of streams
+	// sum is the sum of the checksums of the streams that have not changed since they were written to the index.
+	sum uint64
 
-	prepared *preparedSplit // nil unless a split is being prepared; it covers the same streams as sum
+	// prepared is nil unless a split is being prepared; it covers the same streams as sum.
+	prepared *preparedSplit
 
 	// The following three fields are log indexes. In this package, a "stamp" is the log index of the command that made
 	// a change. Stamps let a checkpoint find the streams that have changed since the previous one. If the previous
 	// checkpoint is older than stampFloor, some changes may be missed, so the next one must contain all streams.
-	changed    uint64 // of the newest change of an entry
-	flushStamp uint64 // of the newest flush
-	stampFloor uint64 // for changes up to this log index, the streams' stamps and tombstones may be missing
+	changed    uint64 // stamp of the newest change of an entry
+	flushStamp uint64 // stamp of the newest flush
+	stampFloor uint64 // stamps and tombstones may be missing up to this log index
 
-	excess    Excess   // memory that large cached entries need beyond the usual size; omits those in changing
+	// excess is the memory that large cached entries need beyond the usual size; omits those in changing.
+	excess    Excess
 	changing  []*state // entries that the current command is changing; see beginChange
 	inCommand bool
 
-	applying *local // points to Machine.local during Apply, if there are index tables; otherwise nil
-	broken   error  // the index error that interrupted a command or a bulk change, such as Machine.update
+	// applying points to Machine.local during Apply, if there are index tables; otherwise nil.
+	applying *local
+	// broken is the index error that interrupted a command or a bulk change, such as Machine.update.
+	broken error
 }
 
 // indexFailure is the panic value that aborts a command if the index cannot be read. Apply recovers it.

@@ -116,9 +116,11 @@ func (c *FlushCandidate) size() int64 { return int64(c.To - c.From) }
 
 // Overhead is a bucket's usage other than its visible streams and their bytes. It counts toward the bucket's limits.
 type Overhead struct {
-	DeletedStreams int64 `json:",omitempty"` // deleted or expired streams that are kept for their forks
+	// DeletedStreams counts the deleted or expired streams that are kept for their forks.
+	DeletedStreams int64 `json:",omitempty"`
 	Subscriptions  int64 `json:",omitempty"`
-	MetadataBytes  int64 `json:",omitempty"` // size of stream attributes, and of the metadata entries of subscriptions
+	// MetadataBytes is the size of stream attributes, and of the metadata entries of subscriptions.
+	MetadataBytes int64 `json:",omitempty"`
 }
 
 func (o *Overhead) add(p Overhead, sign int64) {

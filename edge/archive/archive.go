@@ -27,10 +27,10 @@ import (
 // Options configure a Reader.
 type Options struct {
 	Roots      objstore.Conditional // the object store, for the manifest
-	Objects    objstore.Store       // the same store, for cold objects; may be cached
+	Objects    objstore.Store       // the object store, for cold objects; may be cached
 	Now        func() time.Time     // nil: time.Now
 	StaleReads StaleReads           // what to do when the heartbeat is old
-	PieceBytes uint64               // of a page that is in memory at a time; 0: store.PieceBytes
+	PieceBytes uint64               // bytes of a page in memory at a time; 0: store.PieceBytes
 	// HeartbeatEvery is the time between two heartbeats of the nodes; 0: manifest.HeartbeatEvery.
 	HeartbeatEvery time.Duration
 }

@@ -182,7 +182,7 @@ func TestABucketThatIsAwayHidesNothing(t *testing.T) {
 // partly is a bucket that does not answer for the objects of one group.
 type partly struct {
 	objstore.Conditional
-	away string // what their keys begin with
+	away string // key prefix of the unavailable objects
 }
 
 // Get implements objstore.Store.

@@ -70,7 +70,8 @@ func TestACatchUpReadsAheadOnlyAfterItsFold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, b := living(t, 5*time.Second)
 		defer stop(t, n)
-		const rows, folded, entropy = 1500, 1000, 2000 // a row takes at least entropy bytes in an object
+		// A row takes at least entropy bytes in an object.
+		const rows, folded, entropy = 1500, 1000, 2000
 		var history []byte
 		random, value := rand.NewChaCha8([32]byte{}), make([]byte, entropy)
 		for range rows {

@@ -134,7 +134,7 @@ func checkCovered(info *stream.Info, r *store.ReadRequest) error {
 	}
 	switch {
 	case !r.Now && info.OtherIncarnation(r.From) > newest:
-		return errNotYet // of a stream or a fold that was created since
+		return errNotYet // the offset is from a stream or a fold that was created since
 	case !r.Now && info.Check(r.From) != nil, info.Closed:
 		return nil
 	case r.Now, from.Position >= info.Tail:

@@ -18,7 +18,8 @@ func TestAForkIsInTheBucketBeforeItsSource(t *testing.T) {
 		n, b := living(t, 2*time.Minute)
 		defer stop(t, n)
 		time.Sleep(time.Minute)
-		if _, err := n.Splitter().Split(t.Context(), 0, true); err != nil { // the new group's checkpoints are a minute after those of the others
+		// The new group's checkpoints are a minute after those of the others.
+		if _, err := n.Splitter().Split(t.Context(), 0, true); err != nil {
 			t.Fatal(err)
 		}
 		number := 0

@@ -21,7 +21,7 @@ var errNoHeartbeat = store.Unavailable("the bucket has no heartbeat of the store
 // heartbeat is a manifest.Heartbeat with its deletions indexed by name.
 type heartbeat struct {
 	*manifest.Heartbeat
-	written time.Time // by this machine's clock, which only measures the time since then
+	written time.Time // write time by the local clock, used only to measure the age
 	ended   map[stream.Name]manifest.Ended
 }
 
@@ -33,7 +33,8 @@ type heartbeats struct {
 	maxAge  time.Duration // age at which the object store should have a newer heartbeat
 	newest  atomic.Pointer[heartbeat]
 	polled  atomic.Pointer[time.Time] // when the last read ended; set after newest
-	lock    chan struct{}             // a mutex whose wait can be canceled; held while reading the heartbeat
+	// lock is a mutex whose wait can be canceled; held while reading the heartbeat.
+	lock chan struct{}
 }
 
 func newHeartbeats(b objstore.Conditional, store string, every time.Duration) *heartbeats {

@@ -193,7 +193,8 @@ func TestOffsetsThatTheBucketDoesNotKnow(t *testing.T) {
 		n, b := living(t, time.Hour)
 		defer stop(t, n)
 		info := create(t, n, &stream.Command{Name: "v1/a", Data: []byte("text")})
-		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil { // makes a checkpoint
+		// A backup forces a checkpoint.
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)
@@ -229,7 +230,8 @@ func TestManyDeletions(t *testing.T) {
 		for i := range 600 {
 			create(t, n, &stream.Command{Name: long(i), Data: []byte("text")})
 		}
-		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil { // makes a checkpoint
+		// A backup forces a checkpoint.
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)

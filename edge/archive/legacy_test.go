@@ -17,7 +17,8 @@ func TestLegacyOffsetsAreReadFromTheStore(t *testing.T) {
 		n, b := living(t, time.Hour)
 		defer stop(t, n)
 		create(t, n, &stream.Command{Name: "v1/a", Data: []byte("migrated text"), History: stream.LegacyHistory()})
-		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil { // makes a checkpoint
+		// A backup forces a checkpoint.
+		if err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r"); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Second)

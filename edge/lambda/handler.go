@@ -31,8 +31,8 @@ import (
 
 // Handler answers events. Fields are required.
 type Handler struct {
-	Balancer http.Handler // of requests through a load balancer
-	URL      http.Handler // of requests through the function URL
+	Balancer http.Handler // serves requests through a load balancer
+	URL      http.Handler // serves requests through the function URL
 	Log      *slog.Logger
 	Refusals *problem.Tally // nobody scrapes a function, so only its log shows them
 }
@@ -154,9 +154,11 @@ func (s *streamed) end(whole bool, observed http.ResponseWriter) {
 // Reader answers the reads for which the object store suffices: those of closed streams, and those with a limit. All others
 // fail with store.ErrElsewhere, because only a node knows an open stream's tail and new streams, and can renew a TTL.
 type Reader struct {
-	Archive    store.Reader
-	Limited    bool // refuse reads without a limit: the response may be too small for all of the stream
-	Alone      bool // there is no other server to ask, so offset -1 begins where the last checkpoint does
+	Archive store.Reader
+	// Limited refuses reads without a limit: the response may be too small for all of the stream.
+	Limited bool
+	// Alone means that there is no other server to ask, so offset -1 begins where the last checkpoint does.
+	Alone      bool
 	ServeStale bool // no node answers, so serve what the object store has, even if it is stale
 }
 
@@ -224,7 +226,8 @@ func (r Reader) read(ctx context.Context, name stream.Name, request store.ReadRe
 		page.Release()
 		return nil, store.ErrElsewhere
 	}
-	if err == nil && !r.ServeStale && !r.Alone { // the manifest may be cached, so only bytes show that the object store answers
+	if err == nil && !r.ServeStale && !r.Alone {
+		// The manifest may be cached, so only bytes show that the object store answers.
 		if err = page.Preload(ctx); err != nil {
 			page.Release()
 			page = nil

@@ -35,10 +35,11 @@ func TestWhoAnswers(t *testing.T) {
 	old := stream.Info{Expiry: stream.Forever(), Closed: true, Age: 61}
 	whole, limited := store.ReadRequest{}, store.ReadRequest{Limited: true}
 	for _, c := range []struct {
-		what            string
-		archive         known
-		request         store.ReadRequest
-		url, last, read bool // the function URL, the same without nodes, and a load balancer are answered
+		what    string
+		archive known
+		request store.ReadRequest
+		// url, last and read say whether the request is answered at the function URL, at that URL without nodes, and through a load balancer.
+		url, last, read bool
 	}{
 		{"an open stream", known{info: open}, whole, false, true, false},
 		{"a part of it", known{info: open}, limited, true, true, true},

@@ -49,9 +49,11 @@ func (b *buffered) cutsLine(r *http.Request) bool {
 		if err != nil {
 			return false
 		}
-		text, _ = io.ReadAll(io.LimitReader(decoded, MaxBalanced)) // the client will report any damage
+		// The client will report any damage.
+		text, _ = io.ReadAll(io.LimitReader(decoded, MaxBalanced))
 	}
-	return len(text) > MaxBalanced-utf8.UTFMax && bytes.IndexByte(text, '\n') < 0 // a page ends between characters
+	// A page ends between characters.
+	return len(text) > MaxBalanced-utf8.UTFMax && bytes.IndexByte(text, '\n') < 0
 }
 
 func hasLines(contentType string) bool {

@@ -61,9 +61,9 @@ func proxyTo(hosts string) *Proxy {
 func TestOnlyReadsGoPastAHungServer(t *testing.T) {
 	for _, row := range []struct {
 		method, hosts string
-		want          string // who answers
+		want          string // server that answers
 		took          time.Duration
-		then          string // who answers the next request at once
+		then          string // server that answers the next request at once
 	}{
 		{http.MethodGet, "hung healthy", "healthy", time.Second, "healthy"},
 		{http.MethodGet, "away healthy", "healthy", 0, "healthy"},

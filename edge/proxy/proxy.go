@@ -101,7 +101,7 @@ func (p *Proxy) PassIf(w http.ResponseWriter, r *http.Request, fits func(*http.R
 // joinLines merges repeated header lines. Servers up to release 0.6 send several Vary lines, and some caches read only the last.
 func joinLines(header http.Header) {
 	for name, lines := range header {
-		if len(lines) > 1 && name != "Set-Cookie" { // which is no list
+		if len(lines) > 1 && name != "Set-Cookie" { // Set-Cookie is not a list
 			header.Set(name, strings.Join(lines, ", "))
 		}
 	}
@@ -118,8 +118,9 @@ func rewrite(r *httputil.ProxyRequest) {
 	r.Out.URL.RawQuery = r.In.URL.RawQuery
 	r.Out.Header.Set("X-Forwarded-Host", r.In.Host)
 	r.Out.Header.Add("Via", "1.1 "+Name)
-	r.Out.Host = ""            // the server's own
-	r.Out.Header.Del("Expect") // the whole body is here, and a Lambda function has one response only
+	r.Out.Host = "" // the server's own
+	// The whole body is here, and a Lambda function has one response only.
+	r.Out.Header.Del("Expect")
 
 	// With one of these, net/http sends a write again after its connection broke. No server knows them.
 	r.Out.Header.Del("Idempotency-Key")

@@ -21,7 +21,8 @@ var errNone = errors.New("no other server is known")
 type servers struct {
 	bases     []*url.URL
 	transport http.RoundTripper
-	last      atomic.Int32 // index of the server that answered last, or of the one after a server that failed
+	// last is the index of the server that answered last, or of the one after a server that failed.
+	last atomic.Int32
 }
 
 // RoundTrip implements http.RoundTripper. The context of r must end once the caller is done, to free responses that came second.
@@ -44,13 +45,15 @@ func (s *servers) RoundTrip(r *http.Request) (*http.Response, error) {
 		asking.Add(1)
 		responses[i], failures[i] = s.send(ctx, r, s.bases[(first+i)%count])
 		if asking.Add(-1) > 0 && failures[i] == nil && responses[i].StatusCode == http.StatusTooManyRequests {
-			return false // an idle long-poll is always hedged; keep waiting for the server that has accepted it
+			// An idle long-poll is always hedged; keep waiting for the server that has accepted it.
+			return false
 		}
 		return failures[i] == nil || !maySendAgain(r, failures[i])
 	})
 	if i != ask.Nobody {
 		next := first + i
-		if failures[i] != nil || responses[i].StatusCode == http.StatusServiceUnavailable { // it may be cut off from the others
+		if failures[i] != nil || responses[i].StatusCode == http.StatusServiceUnavailable {
+			// The server may be cut off from the others.
 			next++
 		}
 		s.last.Store(int32(next % count))

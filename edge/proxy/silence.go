@@ -26,7 +26,7 @@ func IsLive(query url.Values) bool { return cmp.Or(query.Get("live"), "false") !
 // goes on while the server answers probes.
 type watchdog struct {
 	request   *http.Request
-	cancel    context.CancelCauseFunc // of the request
+	cancel    context.CancelCauseFunc // cancels the request
 	transport http.RoundTripper
 }
 

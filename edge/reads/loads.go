@@ -18,7 +18,7 @@ const (
 // loads are the lookups that reads did not wait for. Only a read starts one, so an idle edge makes
 // no requests.
 type loads struct {
-	waiting chan stream.Name // has room for all of pending
+	waiting chan stream.Name // queue with capacity for all of pending
 
 	mu      sync.Mutex
 	pending map[stream.Name]bool // waiting or running

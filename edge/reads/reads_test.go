@@ -62,12 +62,13 @@ type row struct {
 	closed, limited, live bool
 	tail                  uint64
 	ttl                   int64
-	missed                time.Duration // since when the edge has heard everything; 0: it may miss something
-	ended                 uint64        // incarnations that have
-	changed               uint64        // incarnation that a client of the edge has changed
-	age                   time.Duration // of the bucket's view; 0: ten seconds
-	from                  uint64        // incarnation of the offset, which is at position 0
-	node                  bool
+	// missed is how long the edge has received every event; 0: it may miss some.
+	missed  time.Duration
+	ended   uint64        // incarnations that have
+	changed uint64        // incarnation that a client of the edge has changed
+	age     time.Duration // age of the object store's view; 0: ten seconds
+	from    uint64        // incarnation of the offset, which is at position 0
+	node    bool
 }
 
 // TestNodesAreAskedInDoubt reads a stream of incarnation 5 whose view is ten seconds old.

@@ -34,7 +34,7 @@ type rounds struct {
 	cut  atomic.Bool
 
 	mu    sync.Mutex
-	ended []time.Time // of each round
+	ended []time.Time // end time of each round
 }
 
 const (

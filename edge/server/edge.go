@@ -36,9 +36,9 @@ const PieceBytes = 256 << 10
 
 // Options configure an edge. Origin, Dial and TLS are optional.
 type Options struct {
-	ID        string            // from transport.EdgeID
-	Addresses []string          // of some nodes
-	Origin    membership.Origin // from a SuccessorError: the only cluster to accept
+	ID        string            // id from transport.EdgeID
+	Addresses []string          // addresses of some nodes
+	Origin    membership.Origin // the only cluster to accept, from a SuccessorError
 
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	TLS  *nodetls.Files
@@ -57,7 +57,7 @@ type Edge struct {
 	Reads   *reads.Reader      // nil until Start
 
 	options Options
-	ctx     context.Context // of the loops
+	ctx     context.Context // context of the background loops
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }

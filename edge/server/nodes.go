@@ -45,7 +45,7 @@ func (e SuccessorError) Error() string {
 // scout implements view.Scout. It has its own transport, because the edge's refuses other clusters.
 type scout struct {
 	nodes
-	roots objstore.Conditional // of the edge's object store; nil without one
+	roots objstore.Conditional // roots in the edge's object store; nil without one
 }
 
 // newScout gives the scout an id of its own. A node keeps one connection for each id, so a visit

@@ -19,7 +19,7 @@ type cluster struct {
 	nodes   map[string]string // id, by address
 	list    membership.List
 	placed  placement.Placement
-	reached map[string]string // what Reach was told last
+	reached map[string]string // last argument of Reach
 	asked   []string
 }
 
@@ -119,7 +119,7 @@ func TestTheViewKnowsWhereGroupsAre(t *testing.T) {
 	c := &cluster{nodes: map[string]string{"a": "1", "b": "2"}, list: list(1, at("1", "a"), at("2", "b"))}
 	v := newView(t, c, "a")
 	for _, row := range []struct {
-		version uint64 // that the nodes know
+		version uint64 // version that the nodes know
 		on      string
 		want    []string
 	}{{0, "", []string{"1", "2"}}, {2, "2", []string{"2"}}, {1, "1", []string{"2"}}, {3, "1", []string{"1"}}} {

@@ -26,10 +26,11 @@ type client struct {
 	log         *slog.Logger
 	inbox       chan *nats.Msg
 	conn        atomic.Pointer[nats.Conn] // the newest one; nil before the first
-	serving     atomic.Bool               // conn is open; unlike conn's own methods, reading this never waits for a write
-	subCount    atomic.Int64              // subscriptions on conn, excluding awareness
-	changed     *dirty.Set[string]        // subjects whose subscription may have to begin or end
-	packets     packets
+	// serving means that conn is open; unlike conn's own methods, reading this never waits for a write.
+	serving  atomic.Bool
+	subCount atomic.Int64       // subscriptions on conn, excluding awareness
+	changed  *dirty.Set[string] // subjects whose subscription may have to begin or end
+	packets  packets
 
 	count Stats // a Node counts here too
 
@@ -235,9 +236,9 @@ type EdgeOptions struct {
 	// Open opens a stream to the server of any node, and should try another node each time. It must
 	// return when its context ends.
 	Open      func(ctx context.Context) (net.Conn, error)
-	Deliver   func(*stream.Event) // as in Options
-	Awareness func([]byte)        // the same
-	Logger    *slog.Logger        // the same
+	Deliver   func(*stream.Event) // see Options.Deliver
+	Awareness func([]byte)        // see Options.Awareness
+	Logger    *slog.Logger        // see Options.Logger
 }
 
 // Edge receives the events of a cluster in a process without a server. It is a client of one node's

@@ -18,7 +18,7 @@ type network struct {
 	mu        sync.Mutex
 	listeners map[string]*sockettest.Pipes
 	cut       map[string]bool       // nodes that nobody reaches
-	pipes     map[string][]net.Conn // by either end
+	pipes     map[string][]net.Conn // by the node at either end
 }
 
 func newNetwork() *network {

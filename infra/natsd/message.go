@@ -45,7 +45,7 @@ const (
 	flagGone   = 1 << 1
 	flagData   = 1 << 2
 
-	headBytes = 40 // before the name
+	headBytes = 40 // bytes before the name
 	sumBytes  = 4  // CRC32C of all that is before
 )
 

@@ -111,7 +111,7 @@ type Node struct {
 	account *server.Account // tracks the subscriptions of other nodes
 	client
 
-	secret  string // that the server sends to the loopback listeners
+	secret  string // password that the server sends to the loopback listeners
 	allowed *allowList
 
 	relay Relay // nil with real routes

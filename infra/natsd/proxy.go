@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	openTimeout     = 5 * time.Second // for a stream to open, and for its preamble
-	maxRoutes       = 4               // per peer; normally there is one
+	openTimeout     = 5 * time.Second // time for a stream to open, and for its preamble
+	maxRoutes       = 4               // routes per peer; normally there is one
 	maxUnidentified = 16              // accepted connections of which the sender is not known yet
 )
 
@@ -28,9 +28,9 @@ type proxy struct {
 	self      string
 	open      func(context.Context, string) (net.Conn, error)
 	routePort string     // address of the server's route port
-	relay     Relay      // if not nil, takes the place of that port and of the loopback listeners
-	allowed   *allowList // what the server accepts there
-	secret    string     // that the server sends to a loopback listener
+	relay     Relay      // if not nil, replaces the route port and the loopback listeners
+	allowed   *allowList // connections that the server accepts at the route port
+	secret    string     // password that the server sends to a loopback listener
 	log       *slog.Logger
 
 	ctx  context.Context
@@ -44,7 +44,7 @@ type proxy struct {
 // peer is a node that may have routes to this one.
 type peer struct {
 	id       string
-	listener net.Listener // on the loopback interface; nil for a peer that opens the streams
+	listener net.Listener // loopback listener; nil for a peer that opens the streams
 	removed  bool
 	routes   map[net.Conn]struct{} // by the stream to the peer
 }

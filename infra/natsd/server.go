@@ -35,18 +35,20 @@ func (n *Node) serverOptions(addresses []string) *server.Options {
 		MaxPending:       4 << 20,
 		WriteDeadline:    writeDeadline,
 		MaxClosedClients: 16,
-		MaxSubs:          maxSubscriptions + 2*awareness.MaxChannels, // a new one may precede the end of an old one
-		Routes:           n.routes(addresses),
+		// A new subscription may precede the end of an old one.
+		MaxSubs: maxSubscriptions + 2*awareness.MaxChannels,
+		Routes:  n.routes(addresses),
 
 		CustomClientAuthentication: clientAuth{n.secret},
 		CustomRouterAuthentication: n.allowed,
 
 		Cluster: server.ClusterOpts{
-			Name:         n.opts.Cluster,
-			Host:         "127.0.0.1",
-			Port:         server.RANDOM_PORT,
-			Username:     routeUser,
-			Password:     n.secret, // for the loopback listeners; the allow list decides about routes
+			Name:     n.opts.Cluster,
+			Host:     "127.0.0.1",
+			Port:     server.RANDOM_PORT,
+			Username: routeUser,
+			// The password is for the loopback listeners; the allow list decides about routes.
+			Password:     n.secret,
 			Advertise:    unroutableAddress,
 			NoAdvertise:  true,
 			PoolSize:     1,

@@ -18,8 +18,8 @@ import (
 // ursula.hot in bytes becomes ursula_hot_bytes, and a counter ends in _total.
 type metricDef struct {
 	name    string
-	unit    string // in UCUM: "By" is bytes, "{stream}" counts streams
-	counter bool   // otherwise a gauge
+	unit    string // UCUM unit: "By" is bytes, "{stream}" counts streams
+	counter bool   // true for a counter, false for a gauge
 	help    string
 	value   func(*Snapshot) int64
 }

@@ -15,7 +15,8 @@ import (
 func TestAHopContinues(t *testing.T) {
 	c := oteltest.Start(t)
 	here := traced(t, tracing.Options{Endpoint: c.URL(), Instance: "here"})
-	there := traced(t, tracing.Options{Endpoint: c.URL(), Instance: "there", Sample: 1}) // which does not count
+	// A hop ignores its own sample rate.
+	there := traced(t, tracing.Options{Endpoint: c.URL(), Instance: "there", Sample: 1})
 	arrived := ""
 	far := there.Hop(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		arrived = r.Header.Get("traceparent")

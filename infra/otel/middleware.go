@@ -32,7 +32,7 @@ func (t *Telemetry) Async(next async.Handler) async.Handler {
 type measuredLoop struct {
 	async.Handler
 	telemetry *Telemetry
-	free      sync.Pool // of *measuredResponder
+	free      sync.Pool // pool of *measuredResponder
 }
 
 // Prepare implements async.Handler. A request that is declined is left to Middleware.

@@ -36,7 +36,7 @@ type Snapshot struct {
 	ConnectionLimit int64
 	Awareness       awareness.Stats
 	LiveReaders     int64 // open long-polls and SSE connections
-	TailWatches     int64 // by live readers and others
+	TailWatches     int64 // watches held by live readers and others
 	LogDropped      int64 // lines
 	AccessRefused   int64 // requests denied since the start
 	ObjectsToMove   int64 // objects still to be copied from a former store

@@ -29,7 +29,7 @@ type Options struct {
 	Cluster func() (Cluster, bool)
 	Edge    bool // this server is an edge, and omits the metrics that only nodes have
 	Routes  tracing.Routes
-	Logger  *slog.Logger // for samples of refusals, and for scrapes and collectors that fail
+	Logger  *slog.Logger // logs samples of refusals, and scrapes and collectors that fail
 	Traces  tracing.Options
 	// Push is how often metrics are sent to the collector of the traces; 0: never. Scrapes
 	// work in any case.

@@ -56,13 +56,14 @@ func release(dir, version string, programs []string) error {
 
 // product is a file that is made from a program.
 type product struct {
-	suffix string // of its name
+	suffix string // file name suffix
 	make   func(*program) ([]byte, error)
 }
 
 // products lists the files of a program in dependency order.
 func (p *program) products() []product {
-	always := []product{{licensesSuffix, licenses}, {".sbom.json", sbom}} // the others contain the licences
+	// The other products contain the licences.
+	always := []product{{licensesSuffix, licenses}, {".sbom.json", sbom}}
 	if p.name == lambdaName {
 		return append(always, product{".zip", function})
 	}

@@ -18,7 +18,7 @@ type program struct {
 	name    string
 	content []byte
 	info    *buildinfo.BuildInfo // what Go has recorded in it
-	arch    string               // as Go and Debian call it: "amd64", "arm64"
+	arch    string               // architecture as Go and Debian call it: "amd64", "arm64"
 	version string
 	time    time.Time // modification time of the release files
 	dir     string    // output directory

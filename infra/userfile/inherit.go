@@ -29,7 +29,8 @@ func inherit(draft, old *os.File, secret bool) error {
 		return fmt.Errorf("keep its owner: %w", err)
 	}
 	list := make([]byte, maxAttribute)
-	if n, err := unix.Fgetxattr(int(old.Fd()), accessList, list); err == nil { // otherwise it has none
+	// An error means that the old file has no access control list.
+	if n, err := unix.Fgetxattr(int(old.Fd()), accessList, list); err == nil {
 		if err := unix.Fsetxattr(int(draft.Fd()), accessList, list[:n], 0); err != nil {
 			return fmt.Errorf("keep its access control list: %w", err)
 		}

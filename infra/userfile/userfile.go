@@ -112,9 +112,11 @@ func (f File) lock(ctx context.Context) (locked *os.File, path string, err error
 
 // tryLock returns syscall.EWOULDBLOCK if another update has the file, or has just replaced it.
 func (f File) tryLock() (*os.File, string, error) {
-	file, err := vfs.OpenFile(f.Path, os.O_RDWR|os.O_CREATE, f.Perm) // NFS locks only files that are open for writing
+	// NFS locks only files that are open for writing.
+	file, err := vfs.OpenFile(f.Path, os.O_RDWR|os.O_CREATE, f.Perm)
 	if errors.Is(err, fs.ErrPermission) {
-		if readOnly, again := os.Open(f.Path); again == nil { // replacing it takes permission for the directory only
+		if readOnly, again := os.Open(f.Path); again == nil {
+			// Replacing the file takes permission for the directory only.
 			file, err = readOnly, nil
 		}
 	}

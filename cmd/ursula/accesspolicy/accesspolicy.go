@@ -21,8 +21,8 @@ import (
 type Options struct {
 	Access      config.Access
 	AdminSecret func() string            // "" while there is none
-	IsPublic    func(bucket string) bool // as in guard.Options
-	Now         func() time.Time         // by which credentials expire
+	IsPublic    func(bucket string) bool // see guard.Options
+	Now         func() time.Time         // clock for the expiry of credentials
 	Log         *slog.Logger
 }
 

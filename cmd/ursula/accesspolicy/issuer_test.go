@@ -156,7 +156,8 @@ func TestRefusalsGiveTheReasonAndTheValues(t *testing.T) {
 	p := open(t, i.settings("--url-key", writeFile(t, secret), "--auth-tokens", writeFile(t, string(entry))))
 	expect(t, p, i.token(key, object{"aud": []string{"x", "b"}}), nil, "")
 	shared := signingKey{"", jose.HS256, []byte(strings.ToUpper(secret))}
-	challenge := regexp.MustCompile(`^Bearer realm="ursula", error="invalid_token", error_description="[ !#-\[\]-~]{1,1000}"$`) // RFC 6750
+	// The syntax is that of RFC 6750.
+	challenge := regexp.MustCompile(`^Bearer realm="ursula", error="invalid_token", error_description="[ !#-\[\]-~]{1,1000}"$`)
 	for token, reason := range map[string]string{
 		i.token(key, object{"iss": "https://other/"}):              `iss is "https://other/", and the server expects "` + i.local("issuer"),
 		i.token(newKey(t, "b"), object{"iss": "https://other/"}):   `iss is "https://other/"`,

@@ -20,19 +20,19 @@ import (
 // docs/operate/access.md.
 type recipe struct {
 	section   string
-	command   int // which of the section's commands
+	command   int // index among the section's commands
 	issuer    string
 	keys      string // URL
 	discovery bool
 	key       signingKey
 	members   object   // how its JWKs differ from a minimal one
-	otherKeys []object // also in its key set
-	claims    object   // of a user's access token, without iss, iat and exp
+	otherKeys []object // further keys in the provider's key set
+	claims    object   // claims of a user's access token, without iss, iat and exp
 	requests  []request
 }
 
 type request struct {
-	changes object // of the claims
+	changes object // changes to the claims
 	op      access.Operation
 	name    string
 	want    error

@@ -23,7 +23,7 @@ import (
 
 // builder creates the new data directory with `ctl restore` or `ctl recover`.
 type builder struct {
-	cmd     *cobra.Command // whose input and output they use
+	cmd     *cobra.Command // supplies the commands' input and output
 	node    string
 	cold    coldStore
 	prefer  string

@@ -97,7 +97,8 @@ func (f *recoverFlags) run(cmd *cobra.Command) error {
 
 // lastWritten returns when the journal of a data directory was last modified, zero if it cannot tell.
 func lastWritten(dir string) (last time.Time) {
-	entries, _ := os.ReadDir(filepath.Join(dir, "journal")) // the recovery reports what it cannot read
+	// The recovery reports what it cannot read.
+	entries, _ := os.ReadDir(filepath.Join(dir, "journal"))
 	for _, entry := range entries {
 		if info, err := entry.Info(); err == nil && info.ModTime().After(last) {
 			last = info.ModTime()

@@ -191,7 +191,8 @@ func sizeFlag(p *int, initial int) *size {
 }
 
 func (s *size) Set(text string) error {
-	n, err := strconv.ParseInt(text, 0, 64) // these flags have always accepted Go's integer literals
+	// These flags have always accepted Go's integer literals.
+	n, err := strconv.ParseInt(text, 0, 64)
 	if err != nil {
 		n, err = quantity.ParseSize(text)
 	}

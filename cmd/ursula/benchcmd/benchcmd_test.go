@@ -129,7 +129,8 @@ func TestARunWithErrorsFails(t *testing.T) {
 	t.Cleanup(server.Close)
 	var out string
 	var err error
-	for d := 50 * time.Millisecond; err == nil && d < 10*time.Second; d *= 4 { // where nobody has time, a brief run does nothing
+	// On a busy machine, a brief run does nothing.
+	for d := 50 * time.Millisecond; err == nil && d < 10*time.Second; d *= 4 {
 		out, _, err = shell(t, "append", "--url", server.URL, "--streams=1", "--warmup=0s", "--duration="+d.String())
 	}
 	if err == nil || !strings.Contains(out, "ERRORS") || !strings.Contains(out, "status 429") {

@@ -134,7 +134,8 @@ func durationWithin(text string, least, most time.Duration) (time.Duration, erro
 func (a *Access) validateIssuer() error {
 	var problems []error
 	if u, err := url.Parse(a.KeysURL); a.KeysURL != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
-		problems = append(problems, errors.New("auth-jwks-url: it is not a URL such as https://login.example.com/keys")) // its query may be secret
+		// The URL is not quoted, because its query may be secret.
+		problems = append(problems, errors.New("auth-jwks-url: it is not a URL such as https://login.example.com/keys"))
 	}
 	if audiences := a.Audiences(); len(audiences) > 1 && slices.Contains(audiences, jwt.AnyAudience) {
 		problems = append(problems, fmt.Errorf("auth-audience: %q lists audiences beside *, which accepts all", a.Audience))

@@ -58,8 +58,8 @@ type Auth string
 // The authentication modes.
 const (
 	AuthNone   Auth = "none"   // clients may do everything
-	AuthTokens Auth = "tokens" // by the tokens of a file
-	AuthJWT    Auth = "jwt"    // by the tokens of an issuer, or of a file
+	AuthTokens Auth = "tokens" // clients need a token from a file
+	AuthJWT    Auth = "jwt"    // clients need a token from an issuer or a file
 )
 
 // Compress says whether answers, and appends between servers, are compressed.
@@ -93,13 +93,14 @@ const (
 // Config has all settings of `ursula serve`. One that Load returned has passed Validate. It may be copied and shared, but not changed.
 type Config struct {
 	Listen      string  // host:port of the protocol
-	TLS         TLSPair // of Listen; empty: plain TCP
+	TLS         TLSPair // certificate and key for Listen; empty: plain TCP
 	AdminListen string  // host:port of health, metrics and pprof
 	AdminHosts  string  // host names, separated by commas, under which it is reached
 	Console     Console
-	PublicURL   string // base of callback URLs and of the key set; empty: the address at which a request arrived
-	HTTPFront   HTTPFront
-	CORSOrigin  string // origins of pages, separated by commas, or *
+	// PublicURL is the base of callback URLs and of the key set; empty: the address at which a request arrived.
+	PublicURL  string
+	HTTPFront  HTTPFront
+	CORSOrigin string // origins of pages, separated by commas, or *
 
 	CORSCredentials bool   // browsers may send cookies from these pages
 	TrustedProxies  string // networks, separated by commas
@@ -121,14 +122,16 @@ type Config struct {
 	SSERotate       time.Duration // age at which a live connection is ended cleanly
 	SSEHeartbeat    time.Duration // silence after which a comment is sent
 	ExpiryGrace     time.Duration // longest time that an expired stream's bytes are kept
-	DrainDelay      time.Duration // how long /readyz fails after SIGTERM while requests are still served
-	DrainTimeout    time.Duration // longest wait for open requests after SIGTERM
+	// DrainDelay is how long /readyz fails after SIGTERM while requests are still served.
+	DrainDelay   time.Duration
+	DrainTimeout time.Duration // longest wait for open requests after SIGTERM
 
 	Access  Access
 	Cluster Cluster
-	Nodes   string     // host:port of the cluster ports of some nodes, separated by commas; for an edge
+	// Nodes gives an edge the host:port of some nodes' cluster ports, separated by commas.
+	Nodes   string
 	Forward string     // base URLs of edges or nodes, separated by commas; for a Lambda function
-	Stale   StaleReads // of an edge
+	Stale   StaleReads // an edge's policy for stale reads
 	Hot     Hot
 	Cold    Cold
 	Limits  Limits
@@ -153,15 +156,16 @@ type Access struct {
 	Policy   string // file with rules; empty: any valid credential may use all streams
 	URLKey   string // file with the secrets of signed URLs; empty: there are none
 
-	Issuer   string // URL of the OpenID Connect issuer
-	Audience string // of which its tokens must name one, separated by commas or as a TOML array; "*": any
+	Issuer string // URL of the OpenID Connect issuer
+	// Audience lists the audiences, one of which a token must name, separated by commas or as a TOML array; "*" accepts any.
+	Audience string
 	Subject  string // claim
 	Groups   string // claim
 
 	AudienceClaim string        // empty: "aud"
-	KeysURL       string        // of the issuer's key set; empty: found by discovery
-	KeysRefresh   time.Duration // between fetches of the key set; 0: a minute
-	Leeway        time.Duration // for the issuer's clock; 0: ten seconds; NoLeeway: none
+	KeysURL       string        // URL of the issuer's key set; empty: found by discovery
+	KeysRefresh   time.Duration // time between fetches of the key set; 0: a minute
+	Leeway        time.Duration // allowed issuer clock skew; 0: ten seconds; NoLeeway: none
 }
 
 // enabled returns the names of the settings that restrict access.
@@ -182,9 +186,10 @@ type Cluster struct {
 	Peers  Peers    // the initial members, this node included
 	TLS    TLSFiles // empty: plain TCP
 
-	Replicas     int           // of each group, in a cluster with more members that share a store
-	Zone         string        // failure domain of this node; empty: it is not known
-	ReplaceAfter time.Duration // how long a member may be unreachable before its replicas are reassigned
+	Replicas int    // replicas per group, if more members than that share a store
+	Zone     string // failure domain of this node; empty: it is not known
+	// ReplaceAfter is how long a member may be unreachable before its replicas are reassigned.
+	ReplaceAfter time.Duration
 }
 
 // Enabled says whether the node takes part in a cluster.
@@ -212,10 +217,11 @@ type Hot struct {
 
 // Cold configures cold storage.
 type Cold struct {
-	Store    coldstore.Description // without URL: the directory cold in Data
-	Local    bool                  // --cold local: the directory in Data is chosen on purpose, also in place of another store
-	Interval time.Duration         // between checkpoints
-	Grace    time.Duration         // delay before unreferenced objects are deleted
+	Store coldstore.Description // object store; without URL: the directory cold in Data
+	// Local is set by --cold local: the directory in Data is chosen on purpose, also in place of another store.
+	Local    bool
+	Interval time.Duration // time between checkpoints
+	Grace    time.Duration // delay before unreferenced objects are deleted
 	Compress ColdCompress
 
 	EraseWithin time.Duration // the deadline for deleted bytes; 0: the default
@@ -228,13 +234,13 @@ type Limits struct {
 	Body          int64 // bytes of one request body
 	InflightBytes int64 // bytes of all request bodies that are not yet acknowledged
 	HeaderBytes   int64 // bytes of one request's line and headers
-	Connections   int   // of clients; 0: what the process's limit of open files allows
+	Connections   int   // client connections; 0: what the process's open file limit allows
 	PageBytes     int64 // bytes of one catch-up read
 	AnswerBytes   int64 // bytes of all answers that are in memory
 	Waiters       int   // live readers of the node
-	Streams       int   // of the node; 0: as many as its volume holds
+	Streams       int   // streams of the node; 0: as many as its volume holds
 	CacheStreams  int   // idle ones in memory
-	Producers     int   // that one stream remembers
+	Producers     int   // producers that one stream remembers
 }
 
 // Log is what is logged, and how.
@@ -247,13 +253,13 @@ type Log struct {
 type Traces struct {
 	Endpoint string        // base URL of a collector that speaks OTLP over HTTP; empty: no tracing
 	Sample   float64       // fraction to trace of the requests without traceparent, or SampleAuto
-	Metrics  time.Duration // between two reports of metrics to the same collector; 0: none
+	Metrics  time.Duration // time between metric exports to the same collector; 0: none
 
 	Secret       string // file with the value of a header for the collector; empty: none
 	SecretHeader string // name of that header; empty: Authorization
 
 	// These have no settings; only OTEL_* variables change them.
-	TracesURL, MetricsURL string // in place of the paths below Endpoint
+	TracesURL, MetricsURL string // overrides for the paths below Endpoint
 	XRay                  bool   // a Lambda function sends its spans to AWS X-Ray
 	NoTraces              bool
 	IgnoreParent          bool // Sample also applies to requests with traceparent
@@ -310,7 +316,8 @@ type Console string
 
 // The places of the console.
 const (
-	ConsoleAuto   Console = "auto"   // the admin address, and the public one if clients must authenticate
+	// ConsoleAuto serves the console at the admin address, and the public one if clients must authenticate.
+	ConsoleAuto   Console = "auto"
 	ConsoleAdmin  Console = "admin"  // the admin address
 	ConsolePublic Console = "public" // both
 	ConsoleOff    Console = "off"

@@ -24,7 +24,8 @@ func (l *Loaded) checkEmptyAccess(flags *pflag.FlagSet, file []byte) error {
 	for _, s := range []struct {
 		name, effect string
 		applies      bool
-		empty        bool // in a flag or the file; false where that is invalid anyway, or grants nothing
+		// empty means that the value is empty in a flag or the file. It is false where that is invalid anyway, or grants nothing.
+		empty bool
 	}{
 		{"auth", "clients would need no credential", !a.Insecure, false},
 		{"cors-origin", "all web pages would be allowed", true, false},

@@ -8,7 +8,7 @@ import (
 func TestSettingsOfALambda(t *testing.T) {
 	for _, c := range []struct {
 		env  map[string]string
-		want string // in the error
+		want string // substring of the error
 	}{
 		{map[string]string{"COLD": "s3://bucket/cold", "INSECURE": "true", "FORWARD": "https://a.example, http://10.0.0.1:4437/"}, ""},
 		{map[string]string{"COLD": "s3://bucket/cold", "INSECURE": "true"}, ""},

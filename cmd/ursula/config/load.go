@@ -149,9 +149,10 @@ func bind(v *viper.Viper, flags *pflag.FlagSet) error {
 
 // Loaded is a configuration together with where each of its values came from.
 type Loaded struct {
-	Config   Config
-	Warnings []string          // about deprecated names, unknown variables and settings without effect
-	keys     []key             // that have a flag
+	Config Config
+	// Warnings are about deprecated names, unknown variables and settings without effect.
+	Warnings []string
+	keys     []key             // settings that have a flag
 	origins  map[string]string // by key
 }
 

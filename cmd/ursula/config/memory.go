@@ -24,18 +24,21 @@ type Budgets struct {
 
 	Heap         int64 // the garbage collector's limit; 0: none
 	Headers      int64 // long request heads, and what is read with them
-	Shards       int64 // of the journal, at most
+	Shards       int64 // maximum number of journal shards
 	Streams      int64 // entries in memory at which writes are refused
-	LargeEntries int64 // the same, for the bytes of attributes and producers
+	LargeEntries int64 // bytes of attributes and producers at which writes are refused
 	BlockCache   int64 // copies of objects in S3, and what is read ahead
-	Indexes      int64 // each of the caches for the stream index and for the indexes of objects
-	Events       int64 // each of recent events, awareness messages, and changes that are queued for readers
-	Transit      int64 // large entries from leaders; half as much each for calls, and for reads of the log
-	Object       int64 // an object that compaction writes
-	Receivers    int64 // objects that are received from members at a time
-	Fold         int64 // a fold that this node computes
+	Indexes      int64 // size of each cache: for the stream index, and for object indexes
+	// Events is the budget for each of recent events, awareness messages, and changes that are queued for readers.
+	Events int64
+	// Transit is the budget for large entries from leaders; half as much each for calls, and for reads of the log.
+	Transit   int64
+	Object    int64 // an object that compaction writes
+	Receivers int64 // objects that are received from members at a time
+	Fold      int64 // a fold that this node computes
 
-	Subscriptions    int64 // with their links, in all replicas; 0: no limit. Other members count on at least six times Object
+	// Subscriptions is the budget for subscriptions with their links, in all replicas; 0: no limit. Other members count on at least six times Object.
+	Subscriptions    int64
 	SubscriptionWork int64 // see subscription.Limits.Work
 }
 
@@ -183,7 +186,8 @@ func (c Config) MemoryWarning() string {
 	if c.Memory == 0 {
 		return ""
 	}
-	if max(c.Memory, c.SystemMemory) < MinMemory*7/8 { // a machine reports a little less than it has
+	// A machine reports a little less than it has.
+	if max(c.Memory, c.SystemMemory) < MinMemory*7/8 {
 		return fmt.Sprintf("%s of memory is less than the %s that a server needs under load",
 			quantity.FormatSize(c.Memory/mib*mib), quantity.FormatSize(MinMemory))
 	}

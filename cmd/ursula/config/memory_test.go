@@ -49,7 +49,7 @@ func TestDefaultsFitEveryAmountOfMemory(t *testing.T) {
 }
 
 func TestGivenSettingsKeepTheirMeaning(t *testing.T) {
-	l := fitted(t, 256<<20, "--hot-bytes", "256MiB") // the same as the default of a large machine
+	l := fitted(t, 256<<20, "--hot-bytes", "256MiB") // the default of a large machine
 	if c := l.Config.FitMemory(256 << 20); c.Hot.Bytes != 256<<20 || !strings.Contains(c.MemoryWarning(), "lower hot-bytes,") {
 		t.Errorf("%d hot bytes, with the warning %q", c.Hot.Bytes, c.MemoryWarning())
 	}

@@ -205,7 +205,8 @@ func (e otelEnv) checkRest() {
 		for _, name := range []string{"HEADERS", "CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"} {
 			e.take(prefix + name)
 		}
-		if value := e.take(prefix + "COMPRESSION"); value != "" && value != "gzip" && value != "none" { // the SDK minds the case
+		// The SDK is case-sensitive.
+		if value := e.take(prefix + "COMPRESSION"); value != "" && value != "gzip" && value != "none" {
 			e.warn("%sCOMPRESSION is ignored: the supported values are gzip, none", prefix)
 		}
 		e.integer(prefix+"TIMEOUT", 0)

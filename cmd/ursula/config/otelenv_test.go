@@ -13,7 +13,7 @@ func TestOTelVariables(t *testing.T) {
 	const a, b = "http://127.0.0.1:1", "http://127.0.0.1:2"
 	const endpoint = "EXPORTER_OTLP_ENDPOINT=" + a
 	for _, c := range []struct {
-		env, flags string // with spaces between
+		env, flags string // space-separated lists
 		want       Traces
 		warns      string // variables
 	}{

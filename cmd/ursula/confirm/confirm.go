@@ -36,7 +36,8 @@ func Ask(cmd *cobra.Command, format string, args ...any) error {
 	}
 	fmt.Fprint(out, "Continue? [y/N] ")
 	answers := make(chan string, 1)
-	go func() { answers <- readLine(cmd.InOrStdin()) }() // a read from a terminal cannot be cancelled
+	// A read from a terminal cannot be cancelled.
+	go func() { answers <- readLine(cmd.InOrStdin()) }()
 	select {
 	case answer := <-answers:
 		if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {

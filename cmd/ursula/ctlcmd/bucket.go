@@ -54,7 +54,7 @@ func (b *buckets) open(attempts int) (*client.Buckets, error) {
 
 const (
 	attempts      = 8
-	purgeAttempts = 1000 // each deletes streams for 30 s
+	purgeAttempts = 1000 // each attempt deletes streams for 30 s
 )
 
 func (b *buckets) create() *cobra.Command {

@@ -213,7 +213,8 @@ func warnOfStoreFlags(cmd *cobra.Command) {
 			return
 		}
 	}
-	if isRepair(cmd) || cmd.Name() == "recover" && !cmd.Flags().Changed("from") { // the nodes or directories may name one
+	if isRepair(cmd) || cmd.Name() == "recover" && !cmd.Flags().Changed("from") {
+		// The nodes or directories may name an S3 store.
 		return
 	}
 	cmd.Flags().Visit(func(f *pflag.Flag) {

@@ -24,7 +24,7 @@ type node struct {
 	id      string
 	cluster *admintest.Cluster
 	boots   atomic.Int32
-	applied atomic.Uint64 // of every group
+	applied atomic.Uint64 // applied index of every group
 	odd     atomic.Bool   // whether group 1 has gone astray here
 }
 
@@ -271,7 +271,8 @@ func TestAWrongSecretEndsARollout(t *testing.T) {
 	for _, given := range []string{"", "wrong"} {
 		t.Setenv(secretVar, given)
 		var said bytes.Buffer
-		cmd := newCommand(&connection{pause: time.Hour}) // so a second attempt would outlast the test
+		// With this pause, a second attempt would outlast the test.
+		cmd := newCommand(&connection{pause: time.Hour})
 		cmd.SetArgs([]string{"rollout", "run", "--timeout", "2h"})
 		cmd.SetOut(&said)
 		cmd.SetErr(&said)

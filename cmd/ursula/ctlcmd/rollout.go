@@ -217,7 +217,8 @@ func (c *connection) nodes(ctx context.Context) (nodes []rollout.Node, err error
 		if err == nil && len(s.Members)+len(missing) == 0 {
 			s, err = awaitMembers(ctx, client)
 		}
-		if errors.Is(err, admin.ErrUnreachable) && len(c.admin) > 1 { // its text would be wrong, because others may answer
+		if errors.Is(err, admin.ErrUnreachable) && len(c.admin) > 1 {
+			// The error's text would be wrong, because other nodes may answer.
 			cause := strings.TrimPrefix(err.Error(), admin.ErrUnreachable.Error()+": ")
 			return nil, fmt.Errorf("%s does not answer, and this command needs every node: %s", redacted(address), cause)
 		}

@@ -312,7 +312,8 @@ func (c *connection) verify(cmd *cobra.Command, nodes []rollout.Node, timeout ti
 				of.nodes, asked = append(of.nodes, n), append(asked, clients[i])
 			}
 		}
-		if replicas := status.Replicas(g); len(asked) < max(len(replicas), 1) { // the members have changed, or were not known yet
+		if replicas := status.Replicas(g); len(asked) < max(len(replicas), 1) {
+			// The members have changed, or were not known yet.
 			return fmt.Errorf("group %d is on the nodes %v, and --admin names %d of them", g.ID, replicas, len(asked))
 		}
 		limit := timeout

@@ -102,7 +102,8 @@ func warnOfChangingStore(cmd *cobra.Command, client *admin.Client) {
 			cmd.PrintErrf("warning: backups need the former store %s too, until ursula ctl cold former lists it as copied\n", s.Store)
 		}
 	}
-	status, _ := client.Status(cmd.Context()) // a member that has not changed its store knows no former one
+	// A member that has not changed its store knows no former one.
+	status, _ := client.Status(cmd.Context())
 	used := make(map[string]bool)
 	for _, m := range status.Members {
 		if m.Reachable {

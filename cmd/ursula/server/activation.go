@@ -38,7 +38,8 @@ func RunWithSockets(ctx context.Context, sockets []*os.File, c config.Config, lo
 		return err
 	}
 	defer timer.Close()
-	env.SleepUntil = func(t time.Time) { _ = timer.SleepUntil(t) } // it fails only once the server has ended
+	// The timer fails only once the server has stopped.
+	env.SleepUntil = func(t time.Time) { _ = timer.SleepUntil(t) }
 	if c.Cluster.Enabled() && !c.Edge() {
 		following, stop := context.WithCancel(ctx)
 		defer stop()

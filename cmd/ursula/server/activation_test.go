@@ -16,7 +16,8 @@ func TestInheritedSocketsMatchByAddress(t *testing.T) {
 		{"127.0.0.1:4437", "127.0.0.1:4437", true},
 		{":4437", "[::]:4437", true},
 		{"0.0.0.0:4437", "[::]:4437", true},
-		{"127.0.0.1:4437", "[::]:4437", false}, // would expose a port that is configured for loopback
+		// This would expose a port that is configured for loopback.
+		{"127.0.0.1:4437", "[::]:4437", false},
 		{":4437", "127.0.0.1:4437", false},
 		{"127.0.0.1:4438", "127.0.0.1:4437", false},
 		{"", "[::]:4437", false},

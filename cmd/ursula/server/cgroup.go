@@ -68,7 +68,8 @@ func linesOf(root fs.FS, name string) []string {
 func numberAfter(root fs.FS, name, prefix string) int64 {
 	for _, line := range linesOf(root, name) {
 		if rest, ok := strings.CutPrefix(line, prefix); ok {
-			n, _ := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(rest, "kB")), 10, 64) // "max" is 0
+			// "max" parses as 0.
+			n, _ := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(rest, "kB")), 10, 64)
 			return n
 		}
 	}

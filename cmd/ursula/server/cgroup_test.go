@@ -14,7 +14,7 @@ func TestTheMemoryLimitIsTheLowestThatApplies(t *testing.T) {
 	)
 	for name, c := range map[string]struct {
 		cgroups, mounts string
-		files           map[string]string // below /sys/fs/cgroup
+		files           map[string]string // contents by path below /sys/fs/cgroup
 		want            int64
 	}{
 		"no cgroups":           {want: machine},

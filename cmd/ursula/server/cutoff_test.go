@@ -54,7 +54,7 @@ func TestACutOffMemberStopsTrustingPublicRead(t *testing.T) {
 		c.Access = config.Access{Auth: config.AuthTokens, Tokens: tokens}
 		return c
 	})
-	var links severable // of the last member
+	var links severable // the last member's links
 	servers := runTuned(t, func(i int, s *Server) {
 		s.env.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			if i == 2 || address == configs[2].Cluster.Listen {

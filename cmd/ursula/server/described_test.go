@@ -17,12 +17,12 @@ import (
 // described is a server with its OpenAPI description, and the responses that were seen so far.
 type described struct {
 	t    *testing.T
-	url  string // without a path
+	url  string // server URL without a path
 	spec *openapi3.T
 	seen map[string]bool // operation and status
 
-	bucket string // whose streams the next requests are for; "" for those below /v1/stream/
-	atRoot bool   // they go to the bucket's root, and not to its short URLs
+	bucket string // bucket of the next requests; "" for streams below /v1/stream/
+	atRoot bool   // requests go to the bucket's root, and not to its short URLs
 }
 
 func describe(t *testing.T) *described {
@@ -58,7 +58,8 @@ func (d *described) inBucket(id string, r request) (string, request) {
 	}
 	r.path = map[string]string{"bucket": d.bucket, "path": r.path["path"], "offset": r.query["offset"], "id": r.path["id"]}
 	if d.atRoot {
-		if !strings.Contains(d.find(id).Path, "/__ds/") { // the description does not repeat the routes below __ds
+		if !strings.Contains(d.find(id).Path, "/__ds/") {
+			// The description does not repeat the routes below __ds.
 			id += "AtRoot"
 		}
 		return id, r

@@ -83,7 +83,8 @@ func TestAnEdgeReadsWithoutNodes(t *testing.T) {
 		}
 	}
 	r.untilDirect("closed", "", content)
-	attribute(t, nodes[1], "closed", `{"title":"by a node"}`, edge) // the bucket has the stream without
+	// The object store has the stream without these attributes.
+	attribute(t, nodes[1], "closed", `{"title":"by a node"}`, edge)
 	attribute(t, edge, "closed", `{"title":"by the edge"}`, nodes[1])
 	r.untilDirect("deleted", "", content)
 	r.untilDirect("open", "&max_bytes=1000", content[:1000])

@@ -50,7 +50,7 @@ func playScenarios(t *testing.T, server running) {
 type caller struct {
 	t           *testing.T
 	url         string
-	incarnation string // of the last offset that a response had
+	incarnation string // incarnation of the last offset in a response
 }
 
 func (c *caller) play(input string) string {

@@ -68,7 +68,8 @@ func purgeFormer(t *testing.T, s running) {
 	for _, k := range s.stores.History.Kept() {
 		out, err := ctlCold(t, s, "", "purge", k.Name())
 		for poll := time.Tick(50 * time.Millisecond); s.config.Cluster.Enabled() && err != nil && strings.Contains(err.Error(), "still needed"); <-poll {
-			out, err = ctlCold(t, s, "", "purge", k.Name()) // members still exchange their newest objects
+			// Members still exchange their newest objects.
+			out, err = ctlCold(t, s, "", "purge", k.Name())
 		}
 		if err != nil {
 			t.Fatalf("purge %s: %v\n%s", k, err, out)

@@ -33,12 +33,12 @@ const (
 type collector struct {
 	heap      uint64 // the limit that shortShare and exhaustedShare refer to; 0: none
 	exhausted chan struct{}
-	short     atomic.Bool // as of the last cycle
+	short     atomic.Bool // memory was short after the last cycle
 	forcing   atomic.Bool // a cycle is planned
 	stopped   atomic.Bool
 
-	percent int   // before tuneCollector
-	limit   int64 // likewise
+	percent int   // GC percentage before tuneCollector
+	limit   int64 // memory limit before tuneCollector
 }
 
 // heapLimit returns the collector's soft limit for the given amount of memory. GOMEMLIMIT takes precedence.

@@ -101,7 +101,7 @@ func (s *Server) asStorage() *storage {
 // running is a server of this process, in a cluster or for itself.
 type running struct {
 	*Server
-	url string // of its streams
+	url string // base URL of its streams
 	end func() // drains it
 }
 
@@ -169,7 +169,8 @@ func initialMembers(t *testing.T, nodes int, one func() config.Config) (configs 
 	var peers []string
 	for i := range nodes {
 		k := one()
-		k.DrainTimeout = 100 * time.Millisecond // who ends last finds no successor, and waits for one
+		// The last node to stop finds no successor, and waits for one.
+		k.DrainTimeout = 100 * time.Millisecond
 		k.Cluster.NodeID, k.Cluster.Listen = fmt.Sprint(i+1), harness.Address(t, "127.0.0.1")
 		configs = append(configs, k)
 		peers = append(peers, k.Cluster.NodeID+"="+k.Cluster.Listen)

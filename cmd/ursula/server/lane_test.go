@@ -18,7 +18,7 @@ type lanes struct {
 
 	mu    sync.Mutex
 	down  bool
-	delay time.Duration // of what is sent from now on
+	delay time.Duration // delay of events sent from now on
 	loses bool          // every other event does not arrive
 	turn  int
 	tried int // tunnels that were refused

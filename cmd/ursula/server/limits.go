@@ -85,7 +85,8 @@ func (s *Server) fitMemory() {
 	s.budgets = s.config.Budgets()
 	if warning := s.config.MemoryWarning(); warning != "" {
 		s.log.Warn(warning)
-	} else if s.env.ShortOfMemory != nil { // otherwise the settings themselves could keep it short for ever
+	} else if s.env.ShortOfMemory != nil {
+		// Settings that draw a warning could by themselves keep the process short of memory forever.
 		s.short = s.env.ShortOfMemory
 	}
 }

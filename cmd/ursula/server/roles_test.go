@@ -143,7 +143,8 @@ func TestEveryRouteByEveryRole(t *testing.T) {
 				return exchange(t, s.prepare(t, strings.ReplaceAll(request, "ROLE", role)), credentials[role], (row+i)%2 == 0)
 			}
 			status, body := ask()
-			again := status == http.StatusServiceUnavailable // groups change their leaders while the machine is busy
+			// Groups change their leaders while the machine is busy.
+			again := status == http.StatusServiceUnavailable
 			for status == http.StatusServiceUnavailable {
 				status, body = ask()
 			}

@@ -14,7 +14,7 @@ const (
 	lateShare = 20
 
 	saturationPeriod  = 200 * time.Millisecond
-	saturationSamples = 100 // with fewer in a period, the process has little to do
+	saturationSamples = 100 // a period with fewer samples means a mostly idle process
 )
 
 // saturation tells whether the process is short of CPU, also if other processes are the cause. Its callers take the

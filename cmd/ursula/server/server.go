@@ -57,18 +57,20 @@ type Server struct {
 	config     config.Config
 	log        *slog.Logger
 	violations *invariants.Violations
-	origin     membership.Origin // of the restored cluster that an edge follows; zero at first
-	heartbeat  time.Duration     // between heartbeats in the object store; 0, the default, except in tests
+	// origin identifies the restored cluster that an edge follows; zero at first.
+	origin membership.Origin
+	// heartbeat is the time between heartbeats in the object store; 0, the default, except in tests.
+	heartbeat time.Duration
 
-	access       access.Policy // of both ports
+	access       access.Policy // access policy of both ports
 	issuer       *jwt.Issuer   // nil without one
 	policy       *accesspolicy.Policy
-	clientTLS    *tls.Config // of clients' connections; nil: plain TCP
+	clientTLS    *tls.Config // TLS for client connections; nil: plain TCP
 	certificates []certificateSource
 
 	budgets     config.Budgets
 	short       func() bool // reports whether the process is about to run out of memory
-	connections int         // that clients may have at a time
+	connections int         // limit on concurrent client connections
 
 	disk      *vfs.Watched // env.FS
 	feed      *feed.Feed
@@ -85,7 +87,7 @@ type Server struct {
 	consoles struct{ admin, public ports.Late }
 	opened   atomic.Bool // everything above is in place
 
-	address string // of the public port, once it listens
+	address string // address of the public port, once it listens
 	state   ports.State
 	quit    func()                   // begins a graceful shutdown
 	failed  chan error               // fatal errors
@@ -95,8 +97,9 @@ type Server struct {
 
 // A role is what differs between a standalone node, a member and an edge. Server calls its lifecycle methods in the order below.
 type role interface {
-	routeAdmin(*http.ServeMux)         // adds the routes below /v1/ to the admin port
-	start(context.Context) error       // opens Server.stores, node and monitor, and starts the role's own parts
+	routeAdmin(*http.ServeMux) // adds the routes below /v1/ to the admin port
+	// start(context.Context) opens Server.stores, node and monitor, and starts the role's own parts.
+	start(context.Context) error
 	keyDirectory() jwt.Directory       // where the issuer's keys are cached, or nil
 	buildAPI() api                     // creates the role's request handlers
 	awaitListen(context.Context) error // returns when the public port may listen
@@ -237,7 +240,8 @@ func (s *Server) open(ctx context.Context) (err error) {
 		Feed:     s.feed,
 		Retained: s.budgets.Events,
 		Now:      s.now,
-		Head:     func(ctx context.Context, name stream.Name) (stream.Info, error) { return s.node.Head(ctx, name) }, // unused until the node is open
+		// Head is unused until the node is open.
+		Head: func(ctx context.Context, name stream.Name) (stream.Info, error) { return s.node.Head(ctx, name) },
 	})
 	if err := s.openTelemetry(); err != nil {
 		return err

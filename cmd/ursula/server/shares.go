@@ -23,10 +23,10 @@ const cachelessMemory = 512 << 20
 // the same limit, and cannot evict them.
 type shares struct {
 	limit   int64 // the system's; 0: not known
-	process int64 // from which the budgets follow; 0: not known
+	process int64 // memory from which the budgets are derived; 0: not known
 
 	data, store int64 // the quotas of --data and of a directory in --cold; 0: none is needed
-	cache       int64 // in place of --cold-cache
+	cache       int64 // override for --cold-cache
 
 	crowded bool // the directories hold so much that they get more than their usual shares
 }
@@ -42,7 +42,8 @@ func ProcessMemory(c config.Config) int64 { return systemShares(&c).process }
 
 func systemShares(c *config.Config) shares {
 	var heap int64
-	if limit := debug.SetMemoryLimit(-1); os.Getenv("GOMEMLIMIT") != "" && limit < 1<<60 { // "off" is the largest number
+	// "off" is the largest number.
+	if limit := debug.SetMemoryLimit(-1); os.Getenv("GOMEMLIMIT") != "" && limit < 1<<60 {
 		heap = max(limit, 1)
 	}
 	return shareMemory(c, memoryLimit(os.DirFS("/")), heap, vfs.OS{}.MemoryVolume, func(dir string) int64 { return quotafs.Size(vfs.OS{}, dir) })
@@ -60,16 +61,19 @@ func shareMemory(c *config.Config, limit, heap int64, volume, held func(dir stri
 	s := shares{limit: limit, process: limit, cache: c.Cold.CacheBytes}
 	if c.Edge() {
 		s.shareWithCache(c, heap, volume(os.TempDir()))
-	} else if bucket, dir, _ := c.Cold.Store.Parse(); bucket == "" && dir != "" { // Validate reports the error
+	} else if bucket, dir, _ := c.Cold.Store.Parse(); bucket == "" && dir != "" {
+		// Validate reports the error.
 		data, store := inspect(c.Data), inspect(dir)
-		if data.volume != 0 && isBelow(dir, c.Data) { // the quota of the data directory counts its files
+		if data.volume != 0 && isBelow(dir, c.Data) {
+			// The quota of the data directory counts the store's files.
 			store = memoryDir{}
 		}
 		s.shareWithDirectories(data, store)
 	} else {
 		s.shareWithDirectories(inspect(c.Data), memoryDir{})
 	}
-	if heap != 0 { // it is only a goal for the collector, so it is no reason for budgets too small to work with
+	if heap != 0 {
+		// The heap limit is only a goal for the collector, so it is no reason for budgets too small to work with.
 		s.process = min(cmp.Or(s.process, math.MaxInt64), max(config.MemoryWithHeap(heap), config.MinMemory))
 	}
 	return s
@@ -116,7 +120,8 @@ func (s *shares) shareWithDirectories(data, store memoryDir) {
 			free = max(int64(float64(free)/float64(wanted)*float64(spare)), min(free, leastFree))
 		}
 		share := d.held + free
-		s.process = max(s.process-share, least/2) // another cgroup may be charged for files that exceed the limit
+		// Another cgroup may be charged for files that exceed the limit.
+		s.process = max(s.process-share, least/2)
 		s.crowded = s.crowded || share > usual
 		if share >= d.volume {
 			return 0
@@ -127,7 +132,8 @@ func (s *shares) shareWithDirectories(data, store memoryDir) {
 		s.cache = min(s.cache, usual/4) // the cache gives no space back
 	}
 	if s.limit != 0 {
-		s.data, s.store = take(data, minFreeToOpen), take(store, 0) // a store would fill that room after each start
+		// A store gets no minimum of free space, because it would fill that after each start.
+		s.data, s.store = take(data, minFreeToOpen), take(store, 0)
 	}
 }
 

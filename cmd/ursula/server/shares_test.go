@@ -18,9 +18,9 @@ func TestMemoryIsSharedWithFilesInATmpfs(t *testing.T) {
 	for name, c := range map[string]struct {
 		edge        bool
 		store       string
-		tmpfs       []string // each has 4 GiB
+		tmpfs       []string // tmpfs mounts of 4 GiB each
 		limit, heap int64
-		held        int64 // by each directory
+		held        int64 // bytes in each directory
 		want        shares
 	}{
 		"disks":                    {limit: gib, store: "dir:/cold", want: shares{process: gib, cache: gib}},

@@ -14,7 +14,7 @@ type stopStage int
 const (
 	stopPacing stopStage = iota
 	stopPublicPort
-	stopTelemetry // it reads the parts below
+	stopTelemetry // telemetry reads the parts below
 	stopSubscriptionReloads
 	stopSubscriptions
 	stopWebhooks
@@ -25,8 +25,9 @@ const (
 	stopStores
 	stopWatchdog
 	stopNode
-	stopLinks     // after the node, whose final checkpoint may need its peers
-	stopAdminPort // once these two ports are closed, the next process may start on the data directory
+	stopLinks // links outlast the node, whose final checkpoint may need its peers
+	// stopAdminPort follows stopLinks. Once both ports are closed, the next process may start on the data directory.
+	stopAdminPort
 	stopHealthPort
 	stopStages
 )

@@ -40,8 +40,10 @@ type storage struct {
 	watchdog      *watchdog.Watchdog
 	secret        *admin.Secret // the cluster's, or a standalone node's own
 	subscriptions *subscription.Manager
-	reload        chan struct{}                                                // holds a token when subscriptions must be reloaded
-	routes        struct{ cluster, backups, scrub, repair, former ports.Late } // of the admin port
+	// reload holds a token when subscriptions must be reloaded.
+	reload chan struct{}
+	// routes are served on the admin port.
+	routes struct{ cluster, backups, scrub, repair, former ports.Late }
 
 	repairs atomic.Pointer[repairs.Router] // nil until startRepairs
 }

@@ -201,7 +201,8 @@ func TestClientsCannotRaiseTheTracesOfADefaultServer(t *testing.T) {
 			started[s.Instance]++
 		}
 	}
-	most := 2*10 + int(time.Since(began).Seconds()) // two bursts: of requests that ask, and of slow or failed ones
+	// There are two bursts: of requests that ask for a trace, and of slow or failed ones.
+	most := 2*10 + int(time.Since(began).Seconds())
 	if slices.Max(slices.Collect(maps.Values(started))) > most {
 		t.Errorf("traces by server: %v, want at most %d each", started, most)
 	}

@@ -65,7 +65,7 @@ func TestRestoreAsOf(t *testing.T) {
 	versions := deletedStore(t)
 	for _, c := range []struct {
 		name, flag string
-		expired    func(key string) bool // of the oldest versions
+		expired    func(key string) bool // selects the oldest versions that have expired
 		want       string
 		restores   bool
 	}{

@@ -27,7 +27,8 @@ func TestRecoverCorrectsAFlippedBitInTheSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 5 {
-				at, bit := random.IntN(len(content)), byte(1)<<random.IntN(5) // bit 5 is a letter's case, which keys ignore
+				// Bit 5 is a letter's case, which keys ignore.
+				at, bit := random.IntN(len(content)), byte(1)<<random.IntN(5)
 				content[at] ^= bit
 				written := os.WriteFile(file, content, 0o600)
 				out, err := run(t, NewRecover(), "--data", dir, "--dry-run", "--partial")

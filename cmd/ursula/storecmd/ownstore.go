@@ -61,7 +61,8 @@ func verifiedStore(cmd *cobra.Command, from string) (source coldstore.Descriptio
 	switch used := history.Current().URL; {
 	case used == "":
 		from, local = "dir:"+filepath.Join(dir, stores.LocalDir), true
-	case !isDir || !hasFile(dir, manifest.IdentityKey): // otherwise the node was given its data directory in --cold
+	case !isDir || !hasFile(dir, manifest.IdentityKey):
+		// If the directory has a store identity, the node was given its data directory in --cold, and this case does not apply.
 		return source, false, usage.Errorf("the node of %s keeps its cold objects elsewhere: give --from %s", dir, used)
 	}
 	source, err = storeOf(cmd, "from", from)

@@ -129,8 +129,8 @@ func (r *recovery) chooseStore(cmd *cobra.Command, named []coldstore.Description
 // survivor is an old data directory with the stores that it names.
 type survivor struct {
 	restore.Survivor
-	store       coldstore.Description // that has the manifest; without a URL if there is none
-	directories []string              // that must stay as they are
+	store       coldstore.Description // store with the manifest; no URL if there is none
+	directories []string              // directories that must not change
 	stores      []coldstore.Store
 }
 
@@ -176,7 +176,8 @@ func (s *survivor) openStores(ctx context.Context, m Machine, localOnly bool) er
 			others = append(others, kept.Location)
 		}
 	}
-	if present := history.Current(); present.Shared() || s.Identity.Cluster == "" { // the directories of members have no manifest
+	// The directories of members have no manifest.
+	if present := history.Current(); present.Shared() || s.Identity.Cluster == "" {
 		s.store = present
 	} else {
 		others = append(others, present)

@@ -42,7 +42,7 @@ func startWithStore(t *testing.T) (n *node.Node, dir string, store coldstore.Des
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Second) // of the test's own time, for the first checkpoint
+	time.Sleep(time.Second) // fake time, for the first checkpoint
 	history, err := stores.OpenHistory(vfs.OS{}, filepath.Join(dir, stores.HistoryFile))
 	if err == nil {
 		err = history.Use(store, time.Now())

@@ -100,7 +100,7 @@ which is not an error. A backup has every fork that was acknowledged before the 
 type restoration struct {
 	Machine
 	from, to    string
-	dir, nodeID string // of the new node
+	dir, nodeID string // the new node's data directory and id
 	dryRun      bool
 	noNextStep  bool
 	options     restore.Options
@@ -141,7 +141,8 @@ func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) 
 		open := r.OpenForReading
 		if target == source && !r.dryRun {
 			open = r.Open
-			r.options.Force = r.options.Force || !source.Shared() // the lock on a directory shows that its node has stopped
+			// The lock on a directory shows that its node has stopped.
+			r.options.Force = r.options.Force || !source.Shared()
 		}
 		from, err = open(cmd.Context(), source)
 		if err != nil {
@@ -155,7 +156,7 @@ func (r *restoration) restore(cmd *cobra.Command, source coldstore.Description) 
 
 // restoreFrom is restore with a source that is open, or nil.
 func (r *restoration) restoreFrom(cmd *cobra.Command, from coldstore.Store, source, target coldstore.Description) (err error) {
-	store := from // of the new node
+	store := from // the new node's store
 	if target != source {
 		open := r.Open
 		if r.dryRun {
@@ -221,7 +222,8 @@ func (r *restoration) execute(cmd *cobra.Command, from objstore.Conditional, sou
 			return err
 		}
 	}
-	if target != source && target.Shared() { // the new node trusts the store that its directory names
+	if target != source && target.Shared() {
+		// The new node trusts the store that its directory names.
 		if err := objstore.CheckConditions(ctx, r.options.To); err != nil {
 			return fmt.Errorf("%s: %w", target, err)
 		}
@@ -269,7 +271,8 @@ func (r *restoration) newNode(target coldstore.Description, store coldstore.Stor
 			if err != nil {
 				return nil, err
 			}
-			return nopCloser{store}, errors.Join(history.Use(target, time.Now()), history.Forget("")) // the directory itself never had objects
+			// The directory itself never had objects.
+			return nopCloser{store}, errors.Join(history.Use(target, time.Now()), history.Forget(""))
 		},
 	}
 }

@@ -52,7 +52,7 @@ func lose(t *testing.T) string {
 	if _, err := n.Create(t.Context(), &stream.Command{Name: "v1/a", Expiry: stream.Forever(), Data: []byte("hello")}); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(3 * time.Second) // of the test's own time
+	time.Sleep(3 * time.Second) // fake time
 	synctest.Wait()
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
@@ -89,7 +89,7 @@ func TestARepeatedCopySaysWhatItHasNotChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, _, store := startWithStore(t)
 		err := n.Cold().Backups.CreateBackup(t.Context(), "b", "r")
-		time.Sleep(time.Minute) // of the test's own time
+		time.Sleep(time.Minute) // fake time
 		if err := errors.Join(err, n.Close()); err != nil {
 			t.Fatal(err)
 		}

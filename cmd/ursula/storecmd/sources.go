@@ -27,7 +27,7 @@ import (
 type sourceList struct {
 	cluster repair.Cluster
 	from    []coldstore.Description
-	region  string // for a store of the cluster that names none
+	region  string // default for cluster stores that name no region
 
 	sources []repair.Source
 	inS3    []coldstore.Description
@@ -38,7 +38,8 @@ type sourceList struct {
 func (l *sourceList) open(ctx context.Context, d repair.Description) []repair.Source {
 	if d.Store.Shared() {
 		l.addS3(ctx, d.Store, true)
-	} else if !slices.ContainsFunc(d.Copies, func(c repair.Copy) bool { return !c.Former }) { // members list their own
+	} else if !slices.ContainsFunc(d.Copies, func(c repair.Copy) bool { return !c.Former }) {
+		// Members list their own copies.
 		l.add(repair.Source{Name: d.Store.String(), Own: true}, repair.StoreOf(l.cluster, nil), nil)
 	}
 	for _, c := range d.Copies {

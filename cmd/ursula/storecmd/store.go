@@ -62,7 +62,8 @@ A node without --cold has its objects in its data directory: give that as dir:PA
 			return verify(ctx, store, scratch)
 		}
 		found, err := run(restore.Scratch{FS: vfs.OS{}, Dir: os.TempDir()})
-		if errors.Is(err, restore.ErrNoScratch) && !errors.Is(err, syscall.EMFILE) { // as in a read-only container
+		if errors.Is(err, restore.ErrNoScratch) && !errors.Is(err, syscall.EMFILE) {
+			// This happens in a read-only container, for example.
 			cmd.PrintErrf("%v: keeping all entries in memory; set TMPDIR to a writable directory to avoid that\n", err)
 			found, err = run(restore.Scratch{})
 		}

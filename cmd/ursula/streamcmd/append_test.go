@@ -220,7 +220,7 @@ func withoutRanges(w http.ResponseWriter, r *http.Request, next http.Handler) {
 func TestRerunsAppendEachLineOnce(t *testing.T) {
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		s := newServer(t, 100+random.Int64N(1000)) // which moves the ends of batches
+		s := newServer(t, 100+random.Int64N(1000)) // varies the batch boundaries
 		url, content := s.create([]string{typeJSON, typeText}[seed%2]), numbered(0, 60)
 		if seed%3 == 0 {
 			s.use(withoutRanges)
@@ -287,7 +287,7 @@ func TestLostAnswersRepeatNothing(t *testing.T) {
 
 func TestARunOfRelease070537eIsResumedAndReported(t *testing.T) {
 	url := newServer(t, 0).create(typeJSON)
-	for seq, line := range []string{"[1, 2]", "3"} { // that release sent each line as a body
+	for seq, line := range []string{"[1, 2]", "3"} { // the old release sent each line as a body
 		r, _ := http.NewRequest(http.MethodPost, url, strings.NewReader(line))
 		r.Header = http.Header{"Content-Type": {typeJSON}, "Producer-Id": {"p"}, "Producer-Epoch": {"5"}, "Producer-Seq": {fmt.Sprint(seq)}}
 		response, err := http.DefaultClient.Do(r)

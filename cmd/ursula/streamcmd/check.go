@@ -41,7 +41,8 @@ The credential, from the URL, URSULA_TOKEN or the context, must permit create, a
 			}
 			u, err := c.resolve(cmd, args[0])
 			if _, malformed := errors.AsType[*url.Error](err); malformed || err == nil && (u.Host == "" || u.Scheme != "http" && u.Scheme != "https") {
-				return usage.Errorf("the URL is not a valid http:// or https:// URL") // not quoted, because it may have a password
+				// The URL is not quoted, because it may have a password.
+				return usage.Errorf("the URL is not a valid http:// or https:// URL")
 			}
 			if err != nil {
 				return err

@@ -20,7 +20,7 @@ import (
 
 func newFork(c *connection) *cobra.Command {
 	var f createFlags
-	var record string // not an integer flag, which would take 010 for 8
+	var record string // a string, because an integer flag would take 010 for 8
 	cmd := &cobra.Command{
 		Use:   "fork SRC DST",
 		Short: "Create a stream that begins with the data of another one on the same server",

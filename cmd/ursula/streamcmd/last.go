@@ -42,7 +42,8 @@ func lastLines(cmd *cobra.Command, s *client.Stream, n int) ([]byte, client.Offs
 		if !enough && !dropped {
 			continue
 		}
-		whole := dropped || client.IsJSON(info.ContentType) && bytes.Count(kept.Bytes(), []byte("\n")) == n // a trim may cut a line of text
+		// A trim may cut a line of text.
+		whole := dropped || client.IsJSON(info.ContentType) && bytes.Count(kept.Bytes(), []byte("\n")) == n
 		if first := retained(info); !whole && isTrimmed(ctx, s, first, from) {
 			usage.Warn(cmd, trimmedBefore, first)
 		}
@@ -63,7 +64,8 @@ func startNear(ctx context.Context, s *client.Stream, info client.Info, n, windo
 	}
 	if client.IsJSON(info.ContentType) {
 		oldest, _ := strconv.ParseUint(info.Header.Get("Stream-Record-First"), 10, 64)
-		next, _ := strconv.ParseUint(info.Header.Get("Stream-Record-Next"), 10, 64) // 0 without record numbers
+		// next is 0 without record numbers.
+		next, _ := strconv.ParseUint(info.Header.Get("Stream-Record-Next"), 10, 64)
 		if next-oldest > n {
 			first, err = s.OffsetAfter(ctx, next-n-1)
 		}

@@ -156,7 +156,8 @@ func writeMessages(w io.Writer, data []byte) error {
 	for _, m := range messages {
 		if !bytes.ContainsAny(m, "\r\n") {
 			lines.Write(m)
-		} else if err := json.Compact(lines, m); err != nil { // other servers keep the writer's line breaks
+		} else if err := json.Compact(lines, m); err != nil {
+			// Other servers keep the writer's line breaks.
 			return err
 		}
 		lines.WriteByte('\n')

@@ -44,7 +44,7 @@ type watcher struct {
 type watched struct {
 	at     client.Offset
 	closed bool // nothing follows at
-	lost   bool // it has been reported as deleted
+	lost   bool // the stream has been reported as deleted
 }
 
 func newWatch(c *connection) *cobra.Command {

@@ -116,7 +116,8 @@ func revoke(cmd *cobra.Command, path string, chosen func(tokenfile.Entry) bool) 
 	if err := confirm.Ask(cmd, "Revoking token %s in %s", strings.Join(names, ", "), path); err != nil {
 		return err
 	}
-	return rewrite(cmd.Context(), path, func(raw []byte) ([]byte, error) { // it may have changed while the question was open
+	return rewrite(cmd.Context(), path, func(raw []byte) ([]byte, error) {
+		// The file may have changed while the prompt was open.
 		if raw == nil {
 			return nil, fmt.Errorf("no token was revoked: %s is not a regular file", path)
 		}

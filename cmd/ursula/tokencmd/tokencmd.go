@@ -131,7 +131,8 @@ func (f *mintFlags) run(cmd *cobra.Command, rawURL string) error {
 	if err != nil {
 		return err
 	}
-	if strings.HasPrefix(u.Path, "/v1/buckets/"+stream.DefaultBucket+"/") { // a tenant of that name must not get the built-in bucket
+	if strings.HasPrefix(u.Path, "/v1/buckets/"+stream.DefaultBucket+"/") {
+		// A tenant of that name must not get the built-in bucket.
 		return usage.Errorf("the bucket name %s is reserved: give a URL below /v1/stream/", stream.DefaultBucket)
 	}
 	if f.key == "" || f.lifetime <= 0 {

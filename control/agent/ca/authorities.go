@@ -29,10 +29,12 @@ import (
 const day = 24 * time.Hour
 
 const (
-	authorityLifetime   = 730 * day // validity of an authority's certificate
-	rotateAfter         = 365 * day // age of the newest authority at which its successor is created
-	signsAfter          = 30 * day  // age at which an authority starts signing; every node trusts it by then
-	certificateLifetime = 30 * day  // validity of node and edge certificates, which are renewed halfway
+	authorityLifetime = 730 * day // validity of an authority's certificate
+	rotateAfter       = 365 * day // age of the newest authority at which its successor is created
+	// signsAfter is the age at which an authority starts signing; every node trusts it by then.
+	signsAfter = 30 * day
+	// certificateLifetime is the validity of node and edge certificates, which are renewed halfway.
+	certificateLifetime = 30 * day
 	skew                = time.Hour // tolerated clock skew
 )
 

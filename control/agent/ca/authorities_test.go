@@ -11,7 +11,7 @@ import (
 type node struct {
 	name                 string
 	trusted, certificate []byte
-	looks                time.Duration // between two looks
+	looks                time.Duration // time between polls
 	next                 time.Time
 }
 

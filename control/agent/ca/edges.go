@@ -17,8 +17,9 @@ import (
 // node.
 type Edges struct {
 	Authorities Secret // the secret with the CA, which Files.Refresh maintains
-	Secret      Secret // the edges' secret, in PEM: their certificate, its key, and the authorities' certificates
-	Unit        string // the organizational unit by which nodes recognize edges
+	// Secret is the edges' secret, in PEM: their certificate, its key, and the authorities' certificates.
+	Secret Secret
+	Unit   string // the organizational unit by which nodes recognize edges
 }
 
 // Refresh writes a new edge certificate to e.Secret if there is none, the current one is due for renewal or lacks its

@@ -71,7 +71,8 @@ func (f Files) Refresh(ctx context.Context, s Secret, now time.Time) error {
 	if due, err := f.due(all, now); err != nil || !due {
 		return err
 	}
-	if err := f.write(KeyFile, key); err != nil { // the old certificate stays due, so the next call tries again
+	if err := f.write(KeyFile, key); err != nil {
+		// The old certificate stays due, so the next call tries again.
 		return err
 	}
 	return f.write(NodeFile, certificate)

@@ -21,7 +21,8 @@ import (
 
 // Names in the data directory.
 const (
-	previousDir = "previous"      // holds old contents of the data directory, one subdirectory per replacement
+	// previousDir holds old contents of the data directory, one subdirectory per replacement.
+	previousDir = "previous"
 	scratchDir  = "recovering"    // holds the new contents while they are built
 	journalFile = "recovery.json" // exists while the contents are being replaced
 	lockFile    = "LOCK"          // held by a running node
@@ -44,10 +45,12 @@ type Stage string
 // recovered cluster, the only stage is Retiring. On the machine that runs the recovery, the stages are Building, Built
 // and Installing, in that order.
 const (
-	Retiring   Stage = "retiring"   // the old contents are being set aside
-	Building   Stage = "building"   // the old contents are or will be set aside; the scratch directory is incomplete
-	Built      Stage = "built"      // the scratch directory is complete
-	Installing Stage = "installing" // the scratch directory's entries are being moved in; this cannot be undone
+	Retiring Stage = "retiring" // the old contents are being set aside
+	// Building means that the old contents are or will be set aside; the scratch directory is incomplete.
+	Building Stage = "building"
+	Built    Stage = "built" // the scratch directory is complete
+	// Installing means that the scratch directory's entries are being moved in; this cannot be undone.
+	Installing Stage = "installing"
 )
 
 // Journal records how far the replacement of a data directory's contents has progressed. The zero value means that no
@@ -147,7 +150,8 @@ func (d Dir) SetAside(j Journal) error {
 // Undo moves the old contents back and deletes the scratch directory and the Journal file. Call it only in the stages
 // Building and Built.
 func (d Dir) Undo(j Journal) error {
-	if j.Stage == Built { // otherwise, after a crash, a half-deleted scratch directory would count as complete
+	if j.Stage == Built {
+		// Leave this stage first. Otherwise, after a crash, a half-deleted scratch directory would count as complete.
 		j.Stage = Building
 		if err := d.Save(j); err != nil {
 			return err

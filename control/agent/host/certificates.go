@@ -19,7 +19,7 @@ import (
 type Certificates struct {
 	ca.Files
 	Data   string // directory of the service, whose group may read the files
-	Region string // of Secrets Manager
+	Region string // AWS region of Secrets Manager
 }
 
 var _ agent.Certificates = Certificates{}

@@ -19,7 +19,7 @@ import (
 const (
 	name    = "wanted.json"
 	maxFile = 1 << 20     // bytes
-	period  = time.Second // between two reads
+	period  = time.Second // time between reads
 )
 
 type content struct {
@@ -48,7 +48,8 @@ func Follow(ctx context.Context, files vfs.FS, dir string) func() []string {
 		for {
 			var c content
 			text, err := vfs.ReadFile(files, filepath.Join(dir, name), maxFile)
-			if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(text, &c) == nil { // the agent rewrites a damaged file
+			// The agent rewrites a damaged file.
+			if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(text, &c) == nil {
 				last.Store(&c)
 			}
 			if backoff.Sleep(ctx, period) != nil {

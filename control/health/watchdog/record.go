@@ -27,11 +27,12 @@ const (
 
 // record decides whether one member is on probation. The zero value is clean.
 type record struct {
-	probation    backoff.Probation
-	verdict      failure   // the reason for the current probation; "" if there is none, or the member was only suspended or slow
-	pending      failure   // of the incident that is not classified yet
+	probation backoff.Probation
+	// verdict is the reason for the current probation; "" if there is none, or the member was only suspended or slow.
+	verdict      failure
+	pending      failure   // failure of the incident that is not classified yet
 	due          int       // the tick at which pending is classified
-	lastIncident time.Time // also advances while verdict is set
+	lastIncident time.Time // time of the last incident; also advances while verdict is set
 }
 
 // note records a failure. One during a verdict does not count, because the member then gets only leaderships that no
@@ -118,7 +119,8 @@ func (s *state) verdict() failure {
 func (w *Watchdog) NotKept() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.pressure == "" { // a leader steps down when its disk is full, and may lead again as soon as there is space
+	// A leader steps down when its disk is full, and may lead again as soon as there is space.
+	if w.pressure == "" {
 		w.state.record.note(notKept, w.state.ticks)
 		w.state.lostUntil = w.state.ticks + int(settling/tick)
 	}
@@ -137,7 +139,8 @@ func (w *Watchdog) NotTaken(peer string) {
 func (w *Watchdog) Crashed(peer string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if p := w.state.peers[peer]; p != nil && p.vitals.Uptime >= steadyRun { // shorter runs make it unsteady instead
+	// Shorter runs make the peer unsteady instead.
+	if p := w.state.peers[peer]; p != nil && p.vitals.Uptime >= steadyRun {
 		p.record.note(crashed, w.state.ticks)
 	}
 }

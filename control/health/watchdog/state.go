@@ -33,15 +33,16 @@ const (
 
 // Vitals are what a member answers to another one's poll (docs/internals/formats/control.md).
 type Vitals struct {
-	Stall     time.Duration `json:"stall,omitempty"`     // the longest recent stall of its disk
-	Sync      time.Duration `json:"sync,omitempty"`      // the reference latency of its syncs; 0 if it is not known yet
-	Suspended bool          `json:"suspended,omitempty"` // it has resigned its leaderships
+	Stall time.Duration `json:"stall,omitempty"` // the longest recent stall of its disk
+	// Sync is the reference latency of its syncs; 0 if it is not known yet.
+	Sync      time.Duration `json:"sync,omitempty"`
+	Suspended bool          `json:"suspended,omitempty"` // the member resigned its leaderships
 	// Lagging is how long the caller takes to answer this member's polls, if that is slow compared with the other members.
 	Lagging time.Duration `json:"lagging,omitempty"`
 	Misses  []string      `json:"misses,omitempty"` // the members to which it has no connection
-	Uptime  time.Duration `json:"uptime,omitempty"` // of its watchdog
-	Slow    bool          `json:"slow,omitempty"`   // its disk or its answers are slow
-	Lost    bool          `json:"lost,omitempty"`   // it has just lost a leadership
+	Uptime  time.Duration `json:"uptime,omitempty"` // uptime of the member's watchdog
+	Slow    bool          `json:"slow,omitempty"`   // the member's disk or answers are slow
+	Lost    bool          `json:"lost,omitempty"`   // the member has just lost a leadership
 	// Sick lists the members that are Suspended, Slow, or disconnected from most others.
 	Sick []string `json:"sick,omitempty"`
 }
@@ -55,9 +56,9 @@ type Poll struct {
 // process that was paused does not take the pause for a stall.
 type state struct {
 	ticks  int
-	stalls [stallTicks]time.Duration // of the latest ticks, the newest first
+	stalls [stallTicks]time.Duration // disk stalls of the latest ticks, newest first
 	syncs  latency                   // the mean of each window
-	totals diskSample                // at the end of the last window
+	totals diskSample                // disk totals at the end of the last window
 	peers  map[string]*peer
 
 	suspended  bool
@@ -78,20 +79,21 @@ type diskSample struct {
 type peer struct {
 	connected bool
 	vitals    Vitals
-	expires   int  // the tick from which vitals are stale
-	missed    int  // consecutive ticks for which blamedForLink was true
-	unheard   int  // for how many ticks it has answered and reached most members, but has not polled this node
-	down      bool // it has had no connection since it last answered
-	restarts  int  // since it last ran for steadyRun
-	record    record
+	expires   int // the tick from which vitals are stale
+	missed    int // consecutive ticks for which blamedForLink was true
+	// unheard counts the ticks for which the peer has answered and reached most members, but has not polled this node.
+	unheard  int
+	down     bool // the peer has had no connection since it last answered
+	restarts int  // restarts since the peer last ran for steadyRun
+	record   record
 
-	poll        Poll // its latest
+	poll        Poll // the peer's latest poll
 	pollExpires int  // the tick from which that is stale
 
-	lagging    bool    // it answers more slowly than the other peers
+	lagging    bool    // the peer answers more slowly than the others
 	roundTrips latency // the longest of each window
 	longest    time.Duration
-	polled     bool // in this window
+	polled     bool // the peer was polled in this window
 }
 
 // advance records a tick. connected has an entry for each other member.

@@ -67,7 +67,7 @@ type Watchdog struct {
 	state    state
 	volume   placement.Volume
 	pressure string
-	failing  time.Time // since when the probes have failed; zero after a success
+	failing  time.Time // when the probes began to fail; zero after a success
 }
 
 // Start returns a Watchdog that runs until Close.

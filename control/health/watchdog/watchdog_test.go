@@ -22,7 +22,7 @@ type world struct {
 	mu    sync.Mutex
 	nodes map[string]*node
 	trip  func(from, to string) time.Duration // nil: a millisecond
-	cut   string                              // the directions without a connection, such as "31 32"
+	cut   string                              // disconnected directions, such as "31 32"
 }
 
 type node struct {
@@ -35,7 +35,7 @@ type node struct {
 	syncing       time.Time // zero while no sync is in progress
 	syncs         int64
 	syncTime      time.Duration
-	dead, earlier bool // it refuses connections; it does not know the call
+	dead, earlier bool // dead refuses connections; earlier does not know the call
 	failure       error
 	successors    []string
 	resigned      string
@@ -290,7 +290,8 @@ func TestSlowMembers(t *testing.T) {
 				if got != map[bool]string{true: "2:slow"}[row.slow] {
 					t.Errorf("conditions: %q", got)
 				}
-				if name == "syncs" || name == "delay" { // it has not recovered when another node stops
+				if name == "syncs" || name == "delay" {
+					// The slow node must not count as recovered when another node stops.
 					w.change(func() { w.nodes["3"].dead = true })
 					w.want(t, 0, time.Minute, "2:slow")
 				}

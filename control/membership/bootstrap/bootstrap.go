@@ -47,11 +47,11 @@ type Members interface {
 type Bootstrap struct {
 	Directory Directory
 	Members   Members
-	Peers     rpc.Caller        // whose peers answer with Answer and AnswerJoin
+	Peers     rpc.Caller        // calls peers, which respond with Answer and AnswerJoin
 	Listed    []membership.Peer // the nodes of --peers
 	Address   string            // where the others reach this node
-	Traits    membership.Traits // of this node
-	Groups    int               // of a new cluster
+	Traits    membership.Traits // this node's traits
+	Groups    int               // number of groups in a new cluster
 	Step      func(string)      // called with what the start is waiting for
 	Log       *slog.Logger
 
@@ -103,7 +103,8 @@ func (b *Bootstrap) decide(ctx context.Context) (membership.Decision, map[string
 			return d, answers, nil
 		}
 		if used != nil {
-			_ = backoff.Sleep(ctx, answerTimeout) // the others need this node's answers to reach the same conclusion
+			// The others need this node's answers to reach the same conclusion.
+			_ = backoff.Sleep(ctx, answerTimeout)
 			return d, answers, used
 		}
 		// If the store is claimed, ask again: only answers from after the check prove that the peers have not just claimed it.

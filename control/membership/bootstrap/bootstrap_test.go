@@ -33,7 +33,7 @@ type node struct {
 	self     membership.Hello
 	voters   []string
 	formed   int
-	crashes  bool // before the directory is formed
+	crashes  bool // the process crashes before the directory is formed
 	traits   membership.Traits
 	recorded uint64 // feature version
 }
@@ -83,7 +83,7 @@ type network struct {
 	rpc.Caller
 	mu      sync.Mutex
 	running map[string]*node
-	shared  membership.List // of the cluster
+	shared  membership.List // the cluster's member list
 }
 
 var errAway = errors.New("nobody listens")

@@ -54,7 +54,7 @@ var (
 func TestWhatBecameOfAPeer(t *testing.T) {
 	for _, c := range []struct {
 		name  string
-		probe error   // after the connection was lost
+		probe error   // probe result after the connection was lost
 		then  []error // what the link becomes
 		want  []string
 	}{

@@ -35,7 +35,8 @@ type Store struct {
 	directory Directory
 	changed   func(membership.List)
 	placed    func(placement.Placement)
-	learning  iolock.Mutex // held across a save and its callback, so that callbacks run in version order
+	// learning is held across a save and its callback, so that callbacks run in version order.
+	learning iolock.Mutex
 
 	mu        sync.Mutex // never held during a save; a change needs both locks
 	known     content

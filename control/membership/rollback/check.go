@@ -82,7 +82,7 @@ func (e LogEnd) lacks(known LogEnd) bool {
 // Check asks other members whether the data directory of this node is an older copy.
 type Check struct {
 	Node      string // this node's id
-	Directory string // its data directory id
+	Directory string // this node's data directory id
 	Ask       Ask
 
 	silent []string // members that have not answered yet

@@ -95,9 +95,9 @@ func TestAMemberThatHangs(t *testing.T) {
 func TestMembersThatWereAwayAreAskedLater(t *testing.T) {
 	for _, row := range []struct {
 		name string
-		end  LogEnd // of the logs when node 2 is back
+		end  LogEnd // end of the logs when node 2 is back
 		old  bool
-		busy bool // it was connected all the time, and did not answer
+		busy bool // the member stayed connected, but did not answer
 	}{{"sound", LogEnd{4, 100}, false, false}, {"an older copy", LogEnd{3, 80}, true, false}, {"a busy member", LogEnd{3, 80}, true, true}} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -42,7 +42,7 @@ type Memory struct {
 	mu      sync.Mutex
 	known   Acknowledged
 	unsaved bool
-	rounds  int // of queries so far
+	rounds  int // query rounds so far
 	source  func(note func(directory string, group uint32, end LogEnd))
 }
 

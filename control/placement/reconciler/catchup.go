@@ -29,7 +29,8 @@ func (k *Reconciler) awaitTrailing(
 	ctx context.Context, v placement.View, began time.Time, reports map[string]placement.Report, enough func(placement.View) bool,
 ) placement.View {
 	waits := func() bool { return len(v.Trailing()) > 0 && !enough(v) }
-	if time.Since(began) > catchUpTime && waits() { // the wait for a silent member must not count in favor of the others
+	if time.Since(began) > catchUpTime && waits() {
+		// The wait for a silent member must not count in favor of the others.
 		began = time.Now()
 		reports = k.fetch(ctx, slices.Sorted(maps.Keys(reports)))
 		v = v.Compare(reports)

@@ -17,7 +17,7 @@ type fakeGroup struct {
 	term             uint64
 	voters, learners []string
 	since            map[string]time.Time // when each became a member
-	open             map[string]bool      // who has a replica, though it may be empty
+	open             map[string]bool      // nodes that have a replica, which may be empty
 }
 
 func (g *fakeGroup) members() []string { return slices.Concat(g.voters, g.learners) }

@@ -40,7 +40,8 @@ func TestFeatureVersionsSurviveRollbacks(t *testing.T) {
 			restart := func(id string, program uint64) {
 				w.kill(id)
 				w.mu.Lock()
-				programs[id] = max(program, w.recorded[id]) // an earlier program refuses the directory
+				// An earlier program refuses the directory.
+				programs[id] = max(program, w.recorded[id])
 				w.mu.Unlock()
 				w.start(id)
 			}

@@ -73,7 +73,8 @@ func (k *Reconciler) reconcileMembers(ctx context.Context, r membership.List, v 
 			return k.update(ctx, "node "+m.ID+" is active", func(r membership.List) (membership.List, error) {
 				return r.Activate(m.ID, time.Now())
 			})
-		case m.State == membership.Leaving && v.FullyRemoved(m.ID) && !v.Splitting: // during a split, m may be in a child group that no leader reports yet
+		case m.State == membership.Leaving && v.FullyRemoved(m.ID) && !v.Splitting:
+			// No split may be in progress: m could be in a child group that no leader reports yet.
 			return k.update(ctx, "node "+m.ID+" has left", func(r membership.List) (membership.List, error) {
 				return r.Removed(m, time.Now())
 			})

@@ -14,8 +14,9 @@ import (
 type outage struct {
 	since  map[uint32]time.Time // when each unserved group was first seen unserved
 	polled time.Time            // time of the last observation
-	worse  bool                 // another member can serve more groups than this node, or this node can serve none
-	logged bool                 // the outage has been logged
+	// worse means that another member can serve more groups than this node, or this node can serve none.
+	worse  bool
+	logged bool // the outage has been logged
 }
 
 // observe records which groups this node cannot serve now, and since when.
@@ -108,7 +109,8 @@ func (k *Reconciler) watch(own []placement.Replica, v placement.View, reports ma
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	now := time.Now()
-	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout) // the last argument, maxGap, allows for a slow poll
+	// The last argument, maxGap, allows for a slow poll.
+	k.silence.observe(v.Members, now, k.ReplaceAfter, k.ReplaceAfter/4+10*k.Timeout)
 	k.outage.observe(k.voting(own), v, now, k.longestOutage()/2)
 	k.outage.worse = k.worse(v, reports)
 	why := k.unserved()

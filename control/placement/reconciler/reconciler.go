@@ -92,15 +92,18 @@ type Options struct {
 	// Probation puts members on probation. If nil, none is.
 	Probation Probation
 
-	ReplaceAfter time.Duration // how long a member may be unreachable before its groups are reassigned; 10 min if 0
+	// ReplaceAfter is how long a member may be unreachable before its groups are reassigned; 10 min if 0.
+	ReplaceAfter time.Duration
 
 	Limits   placement.Limits // placement.DefaultLimits if zero
 	PerNode  func() int       // returns placement.Input.PerNode; may be nil
 	Interval time.Duration    // time between idle rounds; 1 s if 0
 	PerGroup time.Duration    // raises Interval to at least PerGroup times the number of groups
-	Timeout  time.Duration    // for fetching a member's report; a move gets 10 times as long; 1 s if 0
-	Outage   time.Duration    // how long a group may lack a reachable leader before this node is unready; 10 s if 0; see longestOutage
-	Log      *slog.Logger     // nil disables logging
+	// Timeout is the time limit for fetching a member's report; a move gets 10 times as long; 1 s if 0.
+	Timeout time.Duration
+	// Outage is how long a group may lack a reachable leader before this node is unready; 10 s if 0; see longestOutage.
+	Outage time.Duration
+	Log    *slog.Logger // nil disables logging
 
 	Violations *invariants.Violations // records replicas with different voters; optional
 }
@@ -116,10 +119,10 @@ type Reconciler struct {
 
 	mu       sync.Mutex
 	leaving  bool             // StepDown was called
-	status   placement.Status // as of the last round
-	view     placement.View   // as of the last round
-	outage   outage           // as of the last round
-	silence  silence          // as of the last round
+	status   placement.Status // status as of the last round
+	view     placement.View   // view as of the last round
+	outage   outage           // unserved groups as of the last round
+	silence  silence          // unreachable members as of the last round
 	finished chan struct{}    // closed at the end of the round
 }
 
@@ -165,7 +168,8 @@ func (k *Reconciler) Run(ctx context.Context) {
 		progress := k.round(ctx)
 		interval := k.interval(k.Status())
 		next := time.Until(began.Add(interval))
-		if progress { // poll again soon: the next change can be planned once the reports show this round's changes
+		if progress {
+			// Poll again soon: the next change can be planned once the reports show this round's changes.
 			next = interval / 50
 		}
 		select {
@@ -188,7 +192,8 @@ func (k *Reconciler) Wake() { dirty.Wake(k.wake) }
 
 // Report returns this node's report for the other members.
 func (k *Reconciler) Report() placement.Report {
-	own := k.Groups.View() // before k.report calls k.Cold, which must be at least as current (see Options.Cold)
+	// Read the view before k.report calls k.Cold, which must be at least as current (see Options.Cold).
+	own := k.Groups.View()
 	return k.report(k.records(), own)
 }
 
@@ -255,7 +260,8 @@ func (r records) agreed(reports map[string]placement.Report) bool {
 // round polls the members once and acts on the result. It returns true if it changed anything. The next round should
 // then start soon.
 func (k *Reconciler) round(ctx context.Context) (progress bool) {
-	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records() // must be read before the reports are fetched; see placement.Assemble
+	// These must be read before the reports are fetched; see placement.Assemble.
+	own, slots, known := k.Groups.View(), k.Groups.Slots(), k.records()
 	if known.list.Version == 0 {
 		return k.bootstrap(ctx, own)
 	}

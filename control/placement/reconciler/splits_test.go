@@ -16,7 +16,7 @@ import (
 type fakeSplit struct {
 	group uint32
 	all   bool
-	ready time.Time // until then, the voters prepare
+	ready time.Time // when the voters finish preparing
 }
 
 // Slots also does what the node's leaders do when they read the map of slots.

@@ -30,7 +30,7 @@ type tenures struct {
 
 type tenure struct {
 	term    uint64 // 0 if the transfer began before a round saw the leadership
-	target  string // of the latest transfer
+	target  string // target of the latest transfer
 	offered time.Time
 }
 

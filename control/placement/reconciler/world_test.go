@@ -28,21 +28,21 @@ type world struct {
 	traits    func(id string) membership.Traits // nil: nodes say nothing of themselves
 	groups    []*fakeGroup
 	slots     []int      // by group; none: groups do not split
-	split     *fakeSplit // that is planned
+	split     *fakeSplit // the planned split
 	running   map[string]*process
 	unfit     map[string]string
 	recorded  map[string]uint64         // feature versions in the data directories
 	lost      map[string]placement.Cold // objects that will not come
-	cut       map[[2]string]bool        // whom a node gets no answer from
+	cut       map[[2]string]bool        // pairs of a node and a peer that does not answer it
 
 	refusing bool // calls to a node that is down fail at once
 
 	crashing sync.WaitGroup
 	buried   map[string]bool // killed by the story, not to come back by themselves
 
-	changes int  // of groups and member list so far
+	changes int  // changes to groups and the member list so far
 	crashAt int  // the reconciler that makes this change crashes
-	late    bool // after the change, not before
+	late    bool // the crash comes after the change, not before
 }
 
 // process is a node that runs.

@@ -42,7 +42,7 @@ func TestPurgeKeepsWhatMayRepairDamage(t *testing.T) {
 	repaired := func(content []byte) []byte { return content }
 	for name, c := range map[string]struct {
 		current                   func([]byte) []byte // makes the listed object; nil: it is missing
-		number, incarnation, from uint64              // of the former store's object
+		number, incarnation, from uint64              // properties of the former store's object
 		copied, refuse            bool
 	}{
 		"an older object overlaps":      {current: rotten, number: 4, incarnation: 1, from: 50, refuse: true},

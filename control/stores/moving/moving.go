@@ -69,7 +69,7 @@ func (o Options) needed() bool { return o.Needed != nil && o.Needed() }
 // Store is an objstore.Store over two stores. It is safe for concurrent use.
 type Store struct {
 	options Options
-	former  *formerView // also options.Former
+	former  *formerView // alias of options.Former
 	done    atomic.Bool // the migration is complete
 	same    atomic.Bool // both stores are the same
 	count   counters

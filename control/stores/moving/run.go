@@ -66,7 +66,8 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	if err := deletion.CheckDistinct(ctx, b.options.Former, b.options.Current); err != nil {
 		return 0, err
 	}
-	shared := b.options.needed() // before the listing, which is complete only if nobody can add to the store any more
+	// Check this before the listing, which is complete only if nobody can add to the store any more.
+	shared := b.options.needed()
 	pinned, err := b.formerHasBackups(ctx)
 	if err != nil {
 		return 0, err
@@ -99,7 +100,8 @@ func (b *Store) round(ctx context.Context, c Catalog) (left int64, err error) {
 	}
 	switch {
 	case shared || b.options.needed():
-		return 1, nil // a leader that uses the former store adds objects there, and would delete a backup and not its copy
+		// A leader that uses the former store adds objects there, and would delete a backup and not its copy.
+		return 1, nil
 	case !pinned:
 		err = b.removeProbes(ctx, probes)
 	default:
@@ -259,7 +261,7 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 		return nil, fmt.Errorf("%w: %w: %d bytes", errSkipped, objstore.ErrTooLarge, object.Size)
 	}
 	content := make([]byte, object.Size)
-	var damage error // of the last response
+	var damage error // damage found in the last response
 	err := objstore.Confirm(object.Key, func() ([]byte, bool, error) {
 		damage = nil
 		// Bypass the cache: a damaged copy there would fail every later attempt, too.
@@ -270,7 +272,8 @@ func (b *Store) load(ctx context.Context, c Catalog, object objstore.Object) ([]
 		return content, damage != nil, damage
 	})
 	switch {
-	case damage != nil, errors.Is(err, syscall.EIO): // a bad sector must not hold up the other objects
+	case damage != nil, errors.Is(err, syscall.EIO):
+		// A bad sector must not hold up the other objects.
 	case errors.Is(err, objstore.ErrNotFound), errors.Is(err, objstore.ErrUnavailable), ctx.Err() != nil:
 		return nil, err
 	case err == io.EOF:

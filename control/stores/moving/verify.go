@@ -19,7 +19,7 @@ import (
 // Verified is the progress of the check that precedes a purge, which may take many calls of Purge.Run.
 type Verified struct {
 	key string    // the copies up to this key are intact
-	at  time.Time // of the last call
+	at  time.Time // time of the last call
 }
 
 // verifiedFor is how long after a call of Purge.Run the next one trusts its checks.

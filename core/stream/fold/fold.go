@@ -23,8 +23,8 @@ import (
 
 // Limits bound a fold, and with it the memory that computing one takes.
 type Limits struct {
-	Bytes  int // of the messages
-	Fields int // in all rows together
+	Bytes  int // total size of the messages
+	Fields int // number of fields in all rows together
 }
 
 // The limits of a server.

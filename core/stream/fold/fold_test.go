@@ -20,7 +20,7 @@ type client struct{ merges, resets bool }
 
 type clientState struct {
 	Rows        map[string]any
-	Order       []string        // of the rows' last writes, which StreamDB stores as _seq
+	Order       []string        // order of the rows' last writes, which StreamDB stores as _seq
 	Types       map[string]bool // MaterializedState.types
 	BeforeReset map[string]bool // types with a message before the last reset
 }

@@ -17,11 +17,12 @@ import (
 type kind uint8
 
 const (
-	kindOther     kind = iota // no client applies it to a row that other messages have
-	kindWrite                 // insert, update or upsert
-	kindDelete                // delete
-	kindControl               // reset, snapshot-start or snapshot-end
-	kindIrregular             // has an unknown operation, or a key that is not a string; a client may take it for a write
+	kindOther   kind = iota // no client applies it to a row that other messages have
+	kindWrite               // insert, update or upsert
+	kindDelete              // delete
+	kindControl             // reset, snapshot-start or snapshot-end
+	// kindIrregular has an unknown operation, or a key that is not a string; a client may take it for a write.
+	kindIrregular
 )
 
 const controlReset = "reset"
@@ -31,7 +32,7 @@ type rowID struct{ kind, key string }
 // parsed is what a message means to a client. It points into the message.
 type parsed struct {
 	kind     kind
-	namesRow bool // it has an operation, a type and a key, of whatever kind
+	namesRow bool // the message has an operation, a type and a key, of whatever kind
 	row      rowID
 	value    []byte
 	control  string
@@ -106,7 +107,7 @@ func toString(value []byte) string {
 	case number == 0:
 		return "0"
 	}
-	text, _ := json.Marshal(number) // which follows ECMAScript
+	text, _ := json.Marshal(number) // json.Marshal formats numbers as ECMAScript does
 	return string(text)
 }
 

@@ -14,14 +14,14 @@ const separator = ",\n"
 // result collects the messages of a fold, in any order.
 type result struct {
 	limits   Limits
-	text     []byte // with separators
+	text     []byte // the messages, with separators
 	messages []keptMessage
 	fields   int
 }
 
 type keptMessage struct {
-	at       int64 // in the source
-	from, to int32 // in result.text
+	at       int64 // position in the source
+	from, to int32 // range in result.text
 }
 
 func (r *result) keep(text []byte, at int64) error {
@@ -52,8 +52,8 @@ type selection struct {
 	pass, passes uint64
 
 	rows     map[rowID]*row
-	fields   map[field]struct{} // that are written later
-	types    map[string]bool    // that have a later message on this side of the reset
+	fields   map[field]struct{} // fields that are written later
+	types    map[string]bool    // types with a later message on this side of the reset
 	controls map[string]bool
 	deleted  int // memory of the deleted rows
 }
@@ -121,7 +121,8 @@ func addNew(set map[string]bool, text string) bool {
 
 func (s *selection) visitChange(m parsed, text []byte, at int64) error {
 	lastOfType := addNew(s.types, m.row.kind)
-	if len(s.types) > s.kept.limits.Fields { // each has a message in the fold, perhaps in another pass
+	if len(s.types) > s.kept.limits.Fields {
+		// Each type has a message in the fold, perhaps in another pass.
 		return ErrTooLarge
 	}
 	if s.passes > 1 && xxhash.Sum64String(m.row.key)%s.passes != s.pass {

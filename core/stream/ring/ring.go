@@ -114,7 +114,8 @@ func (b *Buffer) Shrunk() Buffer {
 		if !c.sparse(b.start) {
 			continue
 		}
-		if shrunk.size == b.size { // first chunk to replace: shrunk still shares b's chunk list, so copy the list
+		if shrunk.size == b.size {
+			// This is the first chunk to replace: shrunk still shares b's chunk list, so copy the list.
 			shrunk = b.Clone()
 		}
 		shrunk.chunks[i] = c.copyFrom(b.start)

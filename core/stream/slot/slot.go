@@ -33,8 +33,9 @@ func Home(home string) string { return "\x00record/" + home }
 type Share struct {
 	Groups uint32 `json:"groups"` // number of initial groups
 	Root   uint32 `json:"root"`   // the initial group that the slots come from
-	Parts  uint32 `json:"parts"`  // how many equal parts Root's slots are divided into, a power of two; 0 if empty
-	Part   uint32 `json:"part"`   // index of this share's part, below Parts
+	// Parts is how many equal parts Root's slots are divided into, a power of two; 0 if empty.
+	Parts uint32 `json:"parts"`
+	Part  uint32 `json:"part"` // index of this share's part, below Parts
 }
 
 // First returns the share of an initial group.

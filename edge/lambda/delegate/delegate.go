@@ -104,8 +104,10 @@ func isPage(r *http.Request) bool {
 func isStreamed(response *http.Response) bool {
 	length := response.ContentLength
 	if length < 0 {
-		from, _ := stream.ParseOffset(response.Request.URL.Query().Get("offset")) // or the beginning
-		next, _ := stream.ParseOffset(response.Header.Get("Stream-Next-Offset"))  // of pages only
+		// An offset that does not parse stands for the beginning.
+		from, _ := stream.ParseOffset(response.Request.URL.Query().Get("offset"))
+		// Only pages have a next offset.
+		next, _ := stream.ParseOffset(response.Header.Get("Stream-Next-Offset"))
 		if legacy, ok := next.AsLegacy(); ok && next.Migrated() {
 			next = legacy
 			from, _ = from.AsLegacy()

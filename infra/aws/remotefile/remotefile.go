@@ -54,9 +54,10 @@ type Copies struct {
 }
 
 type copied struct {
-	path   string
-	read   func(context.Context) ([]byte, error) // nil before the first time
-	polled time.Time                             // by the wall clock, which goes on while a process is suspended
+	path string
+	read func(context.Context) ([]byte, error) // nil before the first time
+	// polled is the time of the last poll by the wall clock, which goes on while a process is suspended.
+	polled time.Time
 
 	failures int // reads of the original that failed in a row
 	unusable atomic.Bool

@@ -27,7 +27,7 @@ func TestCheckOfStoresWithQuirks(t *testing.T) {
 	for name, c := range map[string]struct {
 		quirks s3test.Quirks
 		kmsKey string
-		cause  string // of the refusal; "" if the store works
+		cause  string // cause of the refusal; "" if the store works
 	}{
 		"only quoted ETags":      {quirks: s3test.Quirks{RejectsBareETag: true}},
 		"only bare ETags":        {quirks: s3test.Quirks{RejectsQuotedETag: true}},

@@ -25,7 +25,7 @@ const (
 	preconditionFailed = "PreconditionFailed"
 	conflicting        = "ConditionalRequestConflict"
 	outOfRange         = "InvalidRange"
-	timedOut           = "RequestTimeout" // with the status 400: the body came too slowly
+	timedOut           = "RequestTimeout" // the body came too slowly (status 400)
 )
 
 // advice has hints for errors that only an operator can fix.

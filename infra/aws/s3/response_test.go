@@ -46,7 +46,7 @@ func TestOnlyCompleteResponsesAreAnswers(t *testing.T) {
 		_, get := b.Get(t.Context(), "a.x", make([]byte, 10), 0)
 		_, _, read := b.Read(t.Context(), "a.x", 100)
 		errs := map[string]error{"get": get, "read": read, "put": b.Put(t.Context(), "a.x", []byte("a")), "delete": b.Delete(t.Context(), "a.x")}
-		if name != "no body" && name != "half a body" { // which have all that a Stat asks for
+		if name != "no body" && name != "half a body" { // Stat needs no body
 			_, errs["stat"] = b.Stat(t.Context(), "a.x")
 		}
 		for _, errs["list"] = range b.List(t.Context(), "") {

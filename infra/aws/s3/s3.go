@@ -37,10 +37,11 @@ type Store struct {
 	prefix    string // "" or with a slash at its end
 	client    *s3.Client
 	transport *http.Transport
-	region    atomic.Pointer[string] // of the bucket, as far as it is known
+	region    atomic.Pointer[string] // the bucket's region, as far as it is known
 	custom    bool                   // an endpoint is configured, so the store may not be AWS
 	etags     atomic.Int32           // the etagForm that the store accepts in If-Match
-	versioned atomic.Bool            // a deletion has left a marker; versioning can never be turned off again
+	// versioned means that a deletion has left a marker; versioning can never be turned off again.
+	versioned atomic.Bool
 }
 
 var (
@@ -55,7 +56,8 @@ func open(ctx context.Context, o Options, n network) (*Store, error) {
 	if o.Bucket == "" {
 		return nil, errors.New("s3: the name of the bucket is missing")
 	}
-	settings, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{})) // what matters comes as an error
+	// The SDK's log is discarded, because what matters comes as an error.
+	settings, err := config.LoadDefaultConfig(ctx, config.WithLogger(logging.Nop{}))
 	if err != nil {
 		return nil, fmt.Errorf("s3: %w", err)
 	}
@@ -87,7 +89,8 @@ func (b *Store) configure(o *s3.Options) {
 	// Stored data has its own checksums, which distinguish corruption from a failing store.
 	o.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 	o.APIOptions = append(o.APIOptions, signWithoutAcceptEncoding)
-	o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenSupported // whatever the environment or a profile says
+	// This overrides whatever the environment or a profile says.
+	o.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenSupported
 	b.custom = o.BaseEndpoint != nil
 	if b.custom { // by Options or by AWS_ENDPOINT_URL
 		// The SDK's checksum needs aws-chunked. Uploads carry Content-MD5 instead.

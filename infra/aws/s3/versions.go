@@ -33,7 +33,7 @@ type change struct {
 	time    time.Time
 	size    int64
 	deletes bool
-	latest  bool // of its key
+	latest  bool // this is the key's latest change
 }
 
 // Retry calls request until it succeeds or is not worth repeating, and returns its last error.

@@ -29,15 +29,15 @@ type View struct {
 	reader
 	store     *Store
 	histories map[string]history
-	keys      []string // of histories, sorted
+	keys      []string // sorted keys of histories
 }
 
 var _ objstore.Opened = (*View)(nil)
 
 // history is what a View knows of a key.
 type history struct {
-	last   change    // before the time of the view; zero if there is none
-	oldest time.Time // of all changes
+	last   change    // last change before the time of the view; zero if there is none
+	oldest time.Time // time of the key's oldest change
 }
 
 func (h history) exists() bool { return h.last.id != "" && !h.last.deletes }

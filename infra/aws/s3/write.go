@@ -42,7 +42,8 @@ func (b *Store) put(ctx context.Context, op, key string, parts [][]byte, conditi
 		return "", err
 	}
 	in := &s3.PutObjectInput{Bucket: &b.options.Bucket, Key: aws.String(b.prefix + key)}
-	if strings.HasSuffix(key, ".json") { // Terraform reads the agents' reports, but no object of a binary type
+	if strings.HasSuffix(key, ".json") {
+		// Terraform reads the agents' reports, but no object of a binary type.
 		in.ContentType = aws.String("application/json")
 	}
 	if b.custom {

@@ -28,7 +28,8 @@ type Secret struct {
 
 // Open returns a secret without sending a request. An empty region is that of the environment.
 func Open(ctx context.Context, name, region string) (*Secret, error) {
-	settings, err := config.LoadDefaultConfig(ctx, config.WithRegion(region), config.WithLogger(logging.Nop{})) // the default writes to standard error directly
+	// The default logger writes to standard error directly.
+	settings, err := config.LoadDefaultConfig(ctx, config.WithRegion(region), config.WithLogger(logging.Nop{}))
 	if err != nil {
 		return nil, fmt.Errorf("secrets: %w", err)
 	}

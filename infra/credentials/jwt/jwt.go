@@ -29,9 +29,9 @@ var errSignature = errors.New("the token has no valid signature")
 
 // Options say which tokens are accepted, and what their claims mean.
 type Options struct {
-	Issuer  string        // its URL, which is also the claim "iss"
-	KeysURL string        // of its JSON Web Key Set; empty: found by discovery
-	Refresh time.Duration // between fetches of the keys; 0: DefaultRefresh
+	Issuer  string        // the issuer's URL, which is also the claim "iss"
+	KeysURL string        // URL of the JSON Web Key Set; empty: found by discovery
+	Refresh time.Duration // time between fetches of the keys; 0: DefaultRefresh
 	Leeway  time.Duration // how much the clocks of issuer and server may differ
 
 	Audiences     []string // a token must name one of them; AnyAudience: not checked
@@ -44,7 +44,7 @@ type Options struct {
 	// then be invalid. It may be nil.
 	Changed func()
 
-	Log *slog.Logger // of the keys, and of failures to fetch them
+	Log *slog.Logger // logs the keys, and failures to fetch them
 }
 
 // Issuer checks tokens. It may be used concurrently.

@@ -32,7 +32,7 @@ import (
 type provider struct {
 	*httptest.Server
 	down  atomic.Bool
-	asked atomic.Int64 // for keys
+	asked atomic.Int64 // number of requests for keys
 
 	mu   sync.Mutex
 	keys jose.JSONWebKeySet

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	longestWait = 2 * time.Second  // of a request whose token has an unknown key
-	retryAfter  = 10 * time.Second // between fetches that fail or find no key
+	longestWait = 2 * time.Second  // wait limit for a request whose token has an unknown key
+	retryAfter  = 10 * time.Second // time between fetches that fail or find no key
 	maxAbsent   = 256              // size of the negative cache of key ids
 )
 
@@ -42,10 +42,12 @@ type keySet struct {
 	fetched  chan struct{} // tells Watch that a fetch has ended
 
 	mu      sync.Mutex
-	running *fetch              // nil: none
-	last    time.Time           // of the last fetch, by the wall clock, which also runs while the process is suspended
-	failure *fetchError         // of the last fetch
-	absent  [][sha256.Size]byte // negative cache: hashes of withdrawn or unknown ids; the newest is last
+	running *fetch // nil: none
+	// last is the time of the last fetch, by the wall clock, which also runs while the process is suspended.
+	last    time.Time
+	failure *fetchError // error of the last fetch
+	// absent is a negative cache: hashes of withdrawn or unknown ids; the newest is last.
+	absent [][sha256.Size]byte
 }
 
 // fetch is one attempt to read the keys.

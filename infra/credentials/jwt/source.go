@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	fetchTimeout = 10 * time.Second // of discovery, and of the keys
+	fetchTimeout = 10 * time.Second // timeout for discovery, and for fetching the keys
 	maxDocument  = 1 << 20          // bytes of the discovery document, and of the key set
 )
 
@@ -34,7 +34,7 @@ type source struct {
 // internal addresses.
 type fetchError struct {
 	reason  string
-	address string // without user and query, which may be secret
+	address string // URL without user and query, which may be secret
 	cause   error  // may be nil
 }
 
@@ -164,7 +164,8 @@ func parseKeys(texts []json.RawMessage) *published {
 			p.keys = append(p.keys, k)
 		}
 	}
-	slices.SortStableFunc(p.keys, func(a, b key) int { return cmp.Compare(a.ID, b.ID) }) // some issuers shuffle them
+	// Some issuers shuffle their keys.
+	slices.SortStableFunc(p.keys, func(a, b key) int { return cmp.Compare(a.ID, b.ID) })
 	return p
 }
 

@@ -18,14 +18,17 @@ const checkPeriod = 2 * time.Second
 
 // Options say what files contain. Fields are required unless they say otherwise.
 type Options[T any] struct {
-	Kind         string            // of the files in the log, such as "TLS files"
-	Paths        []string          // of the files
-	Load         func() (T, error) // reads the files; the error names the wrong one
-	Check        func(T) error     // returns why clients or peers would reject the content; optional
-	CheckMessage string            // logged if the content in use fails Check, such as "clients refuse this certificate"
-	Name         func(T) []any     // describes new content in the log, as keys and values
-	Changed      func(T)           // called after each reload, but not after the first load; optional
-	Log          *slog.Logger
+	Kind  string // name of the files in the log, such as "TLS files"
+	Paths []string
+	Load  func() (T, error) // reads the files; the error names the wrong one
+	// Check returns why clients or peers would reject the content; optional.
+	Check func(T) error
+	// CheckMessage is logged if the content in use fails Check, such as "clients refuse this certificate".
+	CheckMessage string
+	Name         func(T) []any // describes new content in the log, as keys and values
+	// Changed is called after each reload, but not after the first load; optional.
+	Changed func(T)
+	Log     *slog.Logger
 }
 
 // Files hold the last good content. Methods may be called concurrently.
@@ -34,7 +37,7 @@ type Files[T any] struct {
 	unusable atomic.Bool
 
 	mu      sync.Mutex
-	read    []os.FileInfo // of the files that current was read from; nil before the first time
+	read    []os.FileInfo // the files that current was read from; nil before the first load
 	current T
 	logged  string // the last logged problem, or ""
 }

@@ -24,7 +24,7 @@ type Collector struct {
 	mu        sync.Mutex
 	spans     []Span
 	metrics   []Metric
-	headers   http.Header   // of the last request
+	headers   http.Header   // headers of the last request
 	status    int           // response status, if not 200
 	hang      chan struct{} // if not nil, responses wait until it is closed
 	changed   chan struct{} // closed when spans or metrics come

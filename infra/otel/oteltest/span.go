@@ -10,7 +10,7 @@ import (
 
 // Span is a received span, with its ids and attributes as strings.
 type Span struct {
-	Trace, ID, Parent string // in hexadecimal; Parent is empty for a root
+	Trace, ID, Parent string // hexadecimal ids; Parent is empty for a root
 	Name, Kind        string
 	Service, Instance string
 	State             string // tracestate

@@ -41,8 +41,9 @@ type Client[T any] struct {
 	open    func(headers map[string]string) (T, error)
 	current atomic.Pointer[T]
 
-	value string    // the last valid one
-	read  time.Time // by the wall clock, which goes on while a process is suspended
+	value string // the last valid one
+	// read is the time of the last read by the wall clock, which goes on while a process is suspended.
+	read time.Time
 }
 
 // NewClient returns a Client whose SDK clients come from open.

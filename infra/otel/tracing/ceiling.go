@@ -51,7 +51,7 @@ func (c *ceiling) shareOf(h http.Header, ignoreParent bool) *share {
 // requests take one lock. A nil share has no tokens.
 type share struct {
 	since time.Time
-	every time.Duration // between two tokens
+	every time.Duration // time between two tokens
 	full  atomic.Int64  // when the bucket is full again, in nanoseconds after since
 }
 

@@ -9,8 +9,9 @@ import (
 
 // How long a function stays awake for its spans.
 const (
-	shortWait = 50 * time.Millisecond // if the collector is not known to answer
-	longWait  = time.Second           // if it is: enough for a new connection to another continent
+	shortWait = 50 * time.Millisecond // wait if the collector is not known to answer
+	// longWait applies if the collector is known to answer. It is enough for a new connection to another continent.
+	longWait = time.Second
 )
 
 // Function traces the requests of a process that is suspended between them, and so cannot send in the background.

@@ -140,7 +140,8 @@ func (q *queue) export(ctx context.Context, batch []sdktrace.ReadOnlySpan) error
 func (q *queue) probe() {
 	q.exporting <- struct{}{}
 	go func() {
-		_ = q.export(context.Background(), nil) // a collector may refuse an empty batch and take others
+		// A collector may refuse an empty batch and take others.
+		_ = q.export(context.Background(), nil)
 		<-q.exporting
 	}()
 }

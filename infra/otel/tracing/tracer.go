@@ -17,7 +17,7 @@ import (
 // tracer lets the core add spans to the traces of requests.
 type tracer struct {
 	tracer  trace.Tracer
-	queue   *queue   // for steps, which bypass the SDK
+	queue   *queue   // export queue for steps, which bypass the SDK
 	ceiling *ceiling // nil: none
 }
 

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	maxDocuments = 50                    // in one call
-	maxBackoff   = 10 * time.Millisecond // between attempts, for which a function stays awake
+	maxDocuments = 50                    // documents per call
+	maxBackoff   = 10 * time.Millisecond // pause between attempts; a function stays awake for it
 )
 
 // Exporter is an exporter of spans.

@@ -77,7 +77,7 @@ func holds(t *testing.T, b objstore.Store, key, content string) bool {
 // atPeer is the bucket of one peer, as a objstore.Store.
 type atPeer struct {
 	*objecthttp.Client
-	local objstore.Store // for List, which peers are never asked
+	local objstore.Store // serves List, which is never sent to peers
 }
 
 func (a atPeer) Put(ctx context.Context, key string, parts ...[]byte) error {

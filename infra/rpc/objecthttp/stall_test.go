@@ -86,7 +86,8 @@ func TestNothingIsReadAfterPutReturned(t *testing.T) {
 		peer, _ := far.Accept()
 		defer peer.Close()
 		sent := bufio.NewReader(peer)
-		if _, err := http.ReadRequest(sent); err != nil { // an answer before the request would be nobody's
+		// Read the request first: an earlier response would be unsolicited.
+		if _, err := http.ReadRequest(sent); err != nil {
 			t.Fatal(err)
 		}
 		go io.Copy(io.Discard, sent)

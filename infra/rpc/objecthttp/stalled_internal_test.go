@@ -7,7 +7,8 @@ import (
 )
 
 func TestAStalledServerLeavesItsDiskAlone(t *testing.T) {
-	s := NewServer(ServerOptions{Stalled: func() bool { return true }}) // any use of the bucket would panic
+	// Any use of the object store would panic.
+	s := NewServer(ServerOptions{Stalled: func() bool { return true }})
 	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodDelete} {
 		answer := httptest.NewRecorder()
 		s.http.Handler.ServeHTTP(answer, httptest.NewRequest(method, Root+"key", nil))

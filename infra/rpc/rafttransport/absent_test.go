@@ -120,7 +120,7 @@ func TestAGroupThatQuitsHearsOfNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := pair(t)
 		g := one.Group(7)
-		two.Group(7) // whose Raft never answers
+		two.Group(7) // this group's Raft never answers
 		p, err := g.AppendEntriesPipeline("2", "2")
 		if err != nil {
 			t.Fatal(err)

@@ -19,7 +19,7 @@ import (
 // are never refused because of them.
 type entryMemory struct {
 	sent         quota.Queues   // large requests without an answer, by follower
-	sentBytes    atomic.Int64   // their size, for all followers
+	sentBytes    atomic.Int64   // size of the requests in sent, for all followers
 	small, large *quota.Counter // requests that Raft's main loops have not answered
 }
 

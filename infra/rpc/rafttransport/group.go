@@ -21,14 +21,15 @@ type Group struct {
 	id        uint32
 	consumer  chan raft.RPC
 	pending   chan pendingRPC       // requests passed to Raft's main loop, in the order of consumer
-	responses chan raft.RPCResponse // to the pending requests, in the same order
+	responses chan raft.RPCResponse // responses to the pending requests, in their order
 	done      chan struct{}         // closed by Close
 	answered  chan struct{}         // closed when all of them are answered
 
 	heartbeat atomic.Pointer[func(raft.RPC)]
 	check     atomic.Pointer[func() error]
 	revise    atomic.Pointer[func(any) any] // see ReviseRequests
-	term      atomic.Uint64                 // in which the main loop last followed or voted; 0 while it may be a candidate
+	// term is the term in which the main loop last followed or voted; 0 while it may be a candidate.
+	term atomic.Uint64
 
 	mu     sync.Mutex // serializes sends on pending and consumer
 	closed bool
@@ -37,7 +38,7 @@ type Group struct {
 	created      time.Time
 
 	connWaiters connWaiters
-	late        sync.Map // its keys are the followers whose last answer took longer than lateAnswer
+	late        sync.Map // set of followers whose last answer took longer than lateAnswer
 	source      entrySource
 	active      context.Context // ends with Quit
 	quit        context.CancelFunc

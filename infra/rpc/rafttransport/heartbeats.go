@@ -28,7 +28,7 @@ type heartbeats struct {
 // round is the heartbeats that share a message. It is a transport.Waiter.
 type round struct {
 	from      string         // node id of the peer
-	header    raft.RPCHeader // of the peer's responses
+	header    raft.RPCHeader // header of the peer's responses
 	sent      message.Heartbeats
 	confirmed message.Confirmations
 	err       error

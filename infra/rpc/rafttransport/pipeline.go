@@ -29,20 +29,20 @@ type pipeline struct {
 
 	answered chan struct{} // wakes awaitWindow
 
-	active context.Context // its Done channel is ended
+	active context.Context // context whose Done channel is the field ended
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	queue   []*future // not yet in out
+	queue   []*future // requests not yet in out
 	behind  bool      // deliverSlowly runs
 	err     error
 	last    lastRequest
 	sending bool    // Raft's last request is not in the outbox yet
-	ahead   *future // in queue, and not yet asked for by Raft
+	ahead   *future // request in queue that Raft has not asked for yet
 
-	backlogAnswers int // in a row; see congested
+	backlogAnswers int // consecutive answers to backlog requests; see congested
 
-	delivered position // of the last entry whose acknowledgement went to out
+	delivered position // position of the last entry whose acknowledgement went to out
 	rejected  bool     // a rejection went to out, so Raft consumes no more
 
 	accepted followerState // according to the last answer; zero if unknown
@@ -99,7 +99,8 @@ func (p *pipeline) Delivered() (term, index uint64, rejected bool) {
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	p.g.limit(args)
 	if p.skip(args) {
-		return &future{p: p, args: args, resp: resp}, nil // never consumed, because it is no contact
+		// This future is never consumed, because it is no contact with the follower.
+		return &future{p: p, args: args, resp: resp}, nil
 	}
 	if f := p.adopt(args); f != nil {
 		return f, nil

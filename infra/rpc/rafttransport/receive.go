@@ -56,8 +56,8 @@ func commandOf(k wire.Kind) any {
 type pendingRPC struct {
 	conn   *transport.Conn
 	header wire.Header
-	term   uint64 // of an AppendEntries, else 0
-	size   int    // of a request with entries, else 0
+	term   uint64 // term of an AppendEntries, else 0
+	size   int    // size of a request with entries, else 0
 }
 
 // enqueue passes a request to Raft's main loop without blocking. It returns false if the queue or its memory is exhausted, or if the

@@ -16,7 +16,7 @@ type traffic struct{ in, out atomic.Uint64 }
 // crypto/tls cannot resume a short write, and would make a system call for each record.
 type baseConn struct {
 	net.Conn
-	socket    *socket.Conn // the same connection, or nil if it is no socket
+	socket    *socket.Conn // Conn as a socket, or nil if it is not one
 	traffic   *traffic
 	buffering bool
 

@@ -60,7 +60,8 @@ func (t *Transport) CallUntil(ctx context.Context, u rpc.Until, peer string, m r
 	w.header = wire.Header{Kind: wire.Call, Channel: uint32(m), ID: id}
 	w.large, err = c.sendParts(w.header, mode, payload, ctx.Done())
 	if err != nil && c.Forget(id) {
-		if ctx.Err() != nil && !errors.Is(err, ErrUnreachable) { // ctx ended while the outbox was full
+		if ctx.Err() != nil && !errors.Is(err, ErrUnreachable) {
+			// ctx ended while the outbox was full.
 			err = busy(context.Cause(ctx))
 		}
 		return nil, err
@@ -126,7 +127,8 @@ func (w *call) abandon(cause error) error {
 		}
 		return unreachable(cause)
 	}
-	_ = w.conn.Send(w.cancel(), Urgent, nil, nil) // if even this does not fit, the connection is about to fail
+	// If even this does not fit, the connection is about to fail.
+	_ = w.conn.Send(w.cancel(), Urgent, nil, nil)
 	return lost(cause)
 }
 

@@ -34,7 +34,7 @@ func (t *Transport) Handle(m rpc.Method, h rpc.Handler) { t.handlers[m].Store(&h
 // Bounds of the calls of one peer and one method that are under way.
 const (
 	maxCalls     = 512
-	maxCallBytes = 256 << 20 // of payloads; a call of one frame may exceed it
+	maxCallBytes = 256 << 20 // total payload limit; a call of one frame may exceed it
 )
 
 // callLoad is what counts against those bounds.
@@ -61,7 +61,7 @@ type callServer struct {
 
 	mu      sync.Mutex
 	loads   [256]callLoad                 // by rpc.Method
-	cancels map[uint64]context.CancelFunc // of running handlers, by id of the call
+	cancels map[uint64]context.CancelFunc // cancel functions of running handlers, by call id
 }
 
 func newCallServer(t *Transport, c *Conn) *callServer {
@@ -205,8 +205,8 @@ func (s *callServer) cancel(id uint64) {
 // Reply answers one call that an AsyncHandler has taken. Its methods do not block.
 type Reply struct {
 	server *callServer
-	header wire.Header // of the call
-	size   int         // of its payload
+	header wire.Header // header of the call
+	size   int         // size of the call's payload
 }
 
 // Answer queues the answer, for Send to write. Call it once. If the outbox is full, a goroutine waits and the call stays

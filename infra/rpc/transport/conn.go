@@ -21,7 +21,7 @@ const readBytes = 128 << 10
 // Conn carries requests from one node to another, and their answers back. The side that
 // dialed sends the requests.
 type Conn struct {
-	net    io.ReadWriter                 // its writes are buffered in base, and never block
+	net    io.ReadWriter                 // writes are buffered in base, and never block
 	blocks *wire.BlockWriter             // writes to net; nil if the peer knows no blocks
 	secret func(rpc.Method, []byte) bool // Options.Secret
 	base   *baseConn
@@ -31,7 +31,7 @@ type Conn struct {
 
 	pending  *pending
 	partial  assembler
-	receive  func(Message) error // on the reader's goroutine
+	receive  func(Message) error // called on the reader's goroutine
 	answered bool                // the reader has queued answers that are not written yet
 	monitor  monitor
 
@@ -41,7 +41,7 @@ type Conn struct {
 
 	out     *outbox
 	writing atomic.Bool   // held by the goroutine that writes: the writer, or a sender in flush
-	batch   batch         // what that goroutine writes
+	batch   batch         // the batch being written by the holder of writing
 	handoff chan struct{} // a sender leaves the rest of its batch to the writer
 	blocked atomic.Bool   // the writer is in a write that may block
 
@@ -246,8 +246,8 @@ func (t *Transport) Connected(peer string) bool {
 }
 
 const (
-	ticksToPing = 2 // of silence; another ping follows after as many
-	ticksToDie  = 6 // of silence, or of a write without progress
+	ticksToPing = 2 // ticks of silence; another ping follows after as many
+	ticksToDie  = 6 // ticks of silence, or of a write without progress
 )
 
 // monitor watches a connection with one timer: whether bytes arrive, whether a write makes

@@ -127,7 +127,7 @@ func TestWhoIsRefused(t *testing.T) {
 		return nil
 	}
 	for name, c := range map[string]struct {
-		two        transport.PeerIdentity // of the node where node 2 should be
+		two        transport.PeerIdentity // identity of the node where node 2 should be
 		oneDialing string                 // why node 1 does not reach it, "" if it does
 		twoDialing string
 	}{

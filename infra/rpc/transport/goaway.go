@@ -27,7 +27,8 @@ func (t *Transport) dismissCallers() {
 	var callers []*Conn
 	for k, in := range t.inbound.all() {
 		if c, ok := in.carrier.(*Conn); ok && k.class == ClassCall {
-			_ = c.Send(wire.Header{Kind: wire.Call, ID: goAwayID}.Answer(wire.Busy), Urgent, nil, nil) // on failure, the timeout applies
+			// On failure, the timeout applies.
+			_ = c.Send(wire.Header{Kind: wire.Call, ID: goAwayID}.Answer(wire.Busy), Urgent, nil, nil)
 			callers = append(callers, c)
 		}
 	}

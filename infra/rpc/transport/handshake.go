@@ -21,8 +21,9 @@ import (
 
 // opened is a connection after the handshake: each side knows the other and has admitted it.
 type opened struct {
-	conn    net.Conn  // TLS on top of base, or base itself
-	base    *baseConn // closing it skips TLS's close_notify, which would block if the peer does not read
+	conn net.Conn // TLS on top of base, or base itself
+	// base is the underlying connection. Closing it skips TLS's close_notify, which would block if the peer does not read.
+	base    *baseConn
 	peer    PeerIdentity
 	class   Class
 	dialed  bool
@@ -172,7 +173,7 @@ const maxUnidentified = 64
 // unidentified holds those connections. At the limit it closes the oldest, so that silent connections cannot lock out peers.
 type unidentified struct {
 	mu    sync.Mutex
-	conns list.List // of net.Conn, the oldest first
+	conns list.List // net.Conn values, oldest first
 }
 
 func (u *unidentified) add(raw net.Conn) *list.Element {

@@ -16,7 +16,7 @@ func redial() backoff.Schedule {
 
 // carrier is an established connection.
 type carrier interface {
-	run() error // until the connection ends; returns why
+	run() error // runs until the connection ends; returns why
 	fail(error) // ends it
 	admitted() (peer PeerIdentity, class Class)
 }

@@ -14,7 +14,7 @@ import (
 const (
 	outboxBytes    = 1 << 20   // beyond this, senders wait
 	urgentBytes    = 4 << 20   // beyond this, urgent frames fail
-	channelBytes   = 128 << 10 // of the ordered frames of a channel
+	channelBytes   = 128 << 10 // limit for the ordered frames of a channel
 	maxInterleaved = 4         // large messages of which fragments are under way at once
 	maxLarge       = 64        // large messages that wait or are under way
 	keepBytes      = 2 << 20   // a larger buffer is not reused
@@ -56,7 +56,7 @@ func (m Mode) limit(ordinary int) int {
 // cannot overtake that.
 type outbox struct {
 	ready   chan struct{} // wakes the writer
-	buffers buffer.Pool   // for frames
+	buffers buffer.Pool   // frame buffers
 
 	mu       sync.Mutex
 	frames   []byte

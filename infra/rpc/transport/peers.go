@@ -166,8 +166,9 @@ func (p *peer) reporter(class Class) func(error) {
 type PeerStatus struct {
 	ID      string
 	Address string
-	Links   []LinkStatus // of this node's requests to the peer, by class; an edge has none of ClassLog
-	Calls   CallStatus
+	// Links are the connections for this node's requests to the peer, by class; an edge has none of ClassLog.
+	Links []LinkStatus
+	Calls CallStatus
 }
 
 // LinkStatus is the state of the connection of one class.
@@ -175,15 +176,15 @@ type LinkStatus struct {
 	Class     Class
 	Connected bool
 	LastError error  // why it is not connected
-	BytesIn   uint64 // over all connections so far
+	BytesIn   uint64 // bytes received over all connections so far
 	BytesOut  uint64
 }
 
 // CallStatus counts the calls to a peer since SetPeers has named it.
 type CallStatus struct {
 	Ended   stats.Counter
-	Failed  stats.Counter // of these: there was no answer, or the answer was an error
-	Pending stats.Counter // under way now
+	Failed  stats.Counter // ended calls with no answer, or with an error as the answer
+	Pending stats.Counter // calls in progress
 }
 
 // Peers returns the state of all peers, sorted by id.

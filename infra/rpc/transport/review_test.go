@@ -25,7 +25,7 @@ func TestWhoIsNotAdmittedAnyMore(t *testing.T) {
 			return nil
 		}
 	})
-	var dials atomic.Int64 // of the third node to the first
+	var dials atomic.Int64 // dials from the third node to the first
 	two, three := transporttest.OnTCP(t, "2"), transporttest.OnTCP(t, "3", func(o *transport.Options) {
 		o.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			if address == one.Address {

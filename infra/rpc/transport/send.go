@@ -140,13 +140,14 @@ func (c *Conn) flush(yield bool) {
 		return
 	}
 	if !c.writing.CompareAndSwap(false, true) {
-		return // that goroutine rechecks the outbox when it is done
+		return // the writing goroutine rechecks the outbox when it is done
 	}
 	if yield {
 		runtime.Gosched()
 	}
 	c.takeBatch()
-	if err := c.advance((*baseConn).trySend); err != nil { // writing stays set: nobody may write after the gap
+	if err := c.advance((*baseConn).trySend); err != nil {
+		// c.writing stays set: nobody may write after the gap.
 		c.fail(fmt.Errorf("write: %w", err))
 		return
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxStreams  = 256     // of a peer that have not reached their service
-	streamBytes = 1 << 20 // of one stream that its reader has not taken yet
+	maxStreams  = 256     // limit on a peer's streams that have not reached their service
+	streamBytes = 1 << 20 // limit on the unread bytes of one stream
 )
 
 // session carries streams on a connection of ClassBulk. The side that dialed opens them.
@@ -175,7 +175,8 @@ func (s *stream) translate(err error) error {
 func (s *stream) Close() error {
 	s.mu.Lock()
 	s.closed.Store(true)
-	_ = s.Conn.SetDeadline(time.Unix(1, 0)) // first, because Close waits until the connection takes its frame
+	// Set the deadline first, because Close waits until the connection takes its frame.
+	_ = s.Conn.SetDeadline(time.Unix(1, 0))
 	s.mu.Unlock()
 	return s.Conn.Close()
 }

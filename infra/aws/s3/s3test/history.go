@@ -19,8 +19,8 @@ type Version struct {
 // History is a versioned bucket of any name, addressed in path style, that lists its past as AWS does: by key,
 // newest first, with markers among the versions, and in whole seconds. It refuses everything but reads of versions.
 type History struct {
-	Status   string    // of versioning: "Enabled", "Suspended" or ""
-	Versions []Version // in the order in which they were written
+	Status   string    // versioning status: "Enabled", "Suspended" or ""
+	Versions []Version // all versions, in write order
 	PageSize int
 }
 

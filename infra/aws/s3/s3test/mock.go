@@ -38,7 +38,7 @@ type Mock struct {
 
 type object struct {
 	content []byte
-	etag    string // without quotes
+	etag    string // ETag without quotes
 	written time.Time
 }
 

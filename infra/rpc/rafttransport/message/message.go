@@ -34,7 +34,7 @@ type fields struct {
 	from []byte
 
 	shares bool     // the data of large entries is not copied to B
-	parts  [][]byte // what precedes B, if so
+	parts  [][]byte // bytes that precede B, if shares is set
 }
 
 // Append appends a message to b: a pointer to a request or response struct of Raft, to

@@ -98,7 +98,7 @@ func (f Files) load() (*bundle, error) {
 // bundle is the content of the files at one time.
 type bundle struct {
 	files       Files
-	config      *tls.Config         // of both sides
+	config      *tls.Config         // configuration for both client and server
 	chain       []*x509.Certificate // this node's certificate first
 	authorities []*x509.Certificate
 	roots       *x509.CertPool // the authorities

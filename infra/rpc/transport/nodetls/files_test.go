@@ -43,7 +43,7 @@ func TestFilesThatAreReplacedByBrokenOnes(t *testing.T) {
 				one := n.Node(t, "1", secured(files), log)
 				two := n.Node(t, "2", secured(ca.issue(t, t.TempDir(), 3)))
 				b.replace(t, ca, files)
-				time.Sleep(time.Minute) // of the bubble: the node has looked often
+				time.Sleep(time.Minute) // fake time, in which the node polls often
 				synctest.Wait()         // its last look must not overlap the next replacement
 				if lines := journal.lines(append(b.words, "going on with those read before")...); len(lines) != 1 {
 					t.Errorf("told %d times: %v", len(lines), lines)

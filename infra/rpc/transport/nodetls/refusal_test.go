@@ -17,7 +17,7 @@ func TestRefusalsSayWhy(t *testing.T) {
 	for name, c := range map[string]struct {
 		other     func(*testing.T, *authority) transporttest.Option
 		log, told []string
-		dials     [2][]string // what the good node, which dials, and the other one make of it
+		dials     [2][]string // texts in the good node's dial error, and in the other's log
 	}{
 		"a stranger's": {
 			func(t *testing.T, ca *authority) transporttest.Option {

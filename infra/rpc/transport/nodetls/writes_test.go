@@ -24,7 +24,8 @@ func echoPair(t *testing.T, changes ...transporttest.Option) *transporttest.Node
 }
 
 func TestASenderWritesItself(t *testing.T) {
-	one := echoPair(t, func(o *transport.Options) { o.DeadAfter *= 100 }) // no ping is being written
+	// A long timeout ensures that no ping is being written.
+	one := echoPair(t, func(o *transport.Options) { o.DeadAfter *= 100 })
 	sent := func() uint64 { return one.Peers()[0].Links[1].BytesOut }
 	for range 20 {
 		before := sent()

@@ -15,7 +15,7 @@ type Node struct {
 	*transport.Transport
 	ID      string
 	Address string
-	bulk    bool // it admits connections of ClassBulk
+	bulk    bool // the node admits connections of ClassBulk
 }
 
 // Option changes the options of one node before it starts.

@@ -15,7 +15,7 @@ type Scripted struct {
 	T        testing.TB
 	ID       string
 	Conn     net.Conn
-	Requests chan wire.Header // in the order of their arrival
+	Requests chan wire.Header // request headers in arrival order
 }
 
 // Accept waits until the node under test has connected to l in a class. It refuses connections

@@ -20,8 +20,8 @@ import (
 // Limits of frames, and of messages that take several of them.
 const (
 	HeaderSize = 22
-	MaxBody    = 64 << 10 // of a frame
-	MaxMessage = 64 << 20 // of all frames of a message together
+	MaxBody    = 64 << 10 // size limit of a frame's body
+	MaxMessage = 64 << 20 // size limit of all frames of a message together
 )
 
 // ErrMalformed is wrapped by every error about invalid input.
@@ -38,7 +38,7 @@ const (
 	FirstRaw Kind = 16
 	Call     Kind = 32
 	Notice   Kind = 33
-	Cancel   Kind = 34 // of the call with the same id
+	Cancel   Kind = 34 // cancels the call with the same id
 
 	answer Kind = 0x80
 )
@@ -63,9 +63,9 @@ type Header struct {
 	Kind    Kind
 	Flags   Flags
 	Channel uint32 // the method of a call, or a Raft group
-	ID      uint64 // of the request, unique on its connection
+	ID      uint64 // request id, unique on its connection
 
-	Length int // of the body; set by Parse
+	Length int // length of the body; set by Parse
 	sum    uint32
 }
 

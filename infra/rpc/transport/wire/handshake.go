@@ -20,8 +20,8 @@ const Magic = "URSN"
 
 const (
 	prefix         = 10      // magic, three bytes, a reserved one, a length
-	maxHandshake   = 4 << 10 // of what follows the prefix
-	maxIdentity    = 255     // of each of its strings
+	maxHandshake   = 4 << 10 // size limit of what follows the prefix
+	maxIdentity    = 255     // size limit of each identity string
 	maxReason      = 1 << 10
 	statusWelcome  = 0
 	statusRejected = 1
@@ -39,7 +39,7 @@ type PeerIdentity struct {
 // Hello opens a connection. The side that dialed sends it.
 type Hello struct {
 	Lowest, Highest byte // versions that the sender speaks
-	Class           byte // of the connection
+	Class           byte // connection class
 	From            PeerIdentity
 }
 
