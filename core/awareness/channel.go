@@ -25,7 +25,8 @@ const (
 type Message struct {
 	Position uint64 // a reader at this position has received the message
 	Data     []byte
-	Age      time.Duration // for how long it had been retained when its Reader was opened; 0 if it came later
+	// Age is how long the message had been retained when its Reader was opened; 0 if it came later.
+	Age time.Duration
 }
 
 // retained is a message in a channel.
@@ -40,7 +41,7 @@ type retained struct {
 type channel struct {
 	document *document
 	name     string
-	claim    fair.Claim // of Hub.channels
+	claim    fair.Claim // claim on Hub.channels
 	dropped  bool
 
 	last     uint64 // no reader has seen a higher position

@@ -30,7 +30,8 @@ func (d *document) open(client, name string, now time.Time) (*channel, error) {
 	if c == nil {
 		c = &channel{document: d, name: name, last: clock(h.now())}
 		c.claim = h.channels.Claim(client, c)
-		d.channels[name] = c // first, so that evicting its other channels does not drop the document
+		// Add the channel first, so that evicting the document's other channels does not drop the document.
+		d.channels[name] = c
 		h.documents[d.name] = d
 		if !h.grow(&c.claim, 1) {
 			c.drop()

@@ -31,14 +31,14 @@ import (
 const (
 	MaxName     = 64       // bytes of a channel's name
 	MaxMessage  = 64 << 10 // bytes
-	MaxChannels = 1 << 15  // in use on one server
+	MaxChannels = 1 << 15  // limit on the channels in use on one server
 )
 
 const (
 	maxRetained = 64 << 20 // bytes of all channels' messages
 
 	retention        = 30 * time.Second
-	minimalRetention = time.Second // when maxRetained is reached
+	minimalRetention = time.Second // retention when maxRetained is reached
 	linger           = time.Minute // how long an unused channel stays
 	sweepInterval    = 5 * time.Second
 
@@ -79,7 +79,8 @@ type Feed interface {
 // Options configure a Hub. Head is required.
 type Options struct {
 	Head func(context.Context, stream.Name) (stream.Info, error) // looks up a stream linearizably
-	Feed Feed                                                    // without it, only the next lookup of a stream notices its deletion
+	// Feed is optional. Without it, only the next lookup of a stream notices its deletion.
+	Feed Feed
 
 	Retained int64            // bytes of all channels' messages; default 64 MiB
 	Now      func() time.Time // the clock of positions; default time.Now
@@ -253,7 +254,8 @@ type Stats struct {
 	Posted   stats.Counter // messages of this server's clients
 	Received stats.Counter // messages from other servers
 	Refused  stats.Counter // requests that failed with ErrLimit
-	Dropped  stats.Counter // messages that could not be sent to other servers, or arrived damaged or while memory was full
+	// Dropped counts the messages that could not be sent to other servers, or arrived damaged or while memory was full.
+	Dropped stats.Counter
 
 	Channels int64
 	Bytes    int64 // memory of the retained messages

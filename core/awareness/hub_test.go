@@ -23,7 +23,7 @@ type network struct {
 	t *testing.T
 
 	mu      sync.Mutex
-	id      uint64 // of every stream; 0 if they are deleted
+	id      uint64 // incarnation of every stream; 0 if they are deleted
 	lookups int
 	servers []*server
 	nodes   int
@@ -36,7 +36,7 @@ type server struct {
 	net       *network
 	feed      *feed.Feed
 	edge      bool
-	listening map[stream.Name]time.Time // from when the others know; guarded by net.mu
+	listening map[stream.Name]time.Time // when the other servers learn of it; guarded by net.mu
 }
 
 // simulate runs a test in simulated time, and checks that the hubs are empty after a pause.

@@ -12,14 +12,14 @@ const (
 	Default = "default"
 
 	knownFor         = time.Hour
-	announceInterval = time.Minute // between two announcements of a channel that gets messages
+	announceInterval = time.Minute // time between announcements of a channel that gets messages
 	maxKnown         = 4 << 20     // bytes
 	knownOverhead    = 192
 )
 
 // creation records when a channel was last created or announced.
 type creation struct {
-	id   uint64 // of the stream
+	id   uint64 // the stream's incarnation
 	at   time.Time
 	size int
 }

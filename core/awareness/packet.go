@@ -12,7 +12,7 @@ import (
 type packet struct {
 	kind   kind
 	key    Key
-	id     uint64 // of the stream
+	id     uint64 // the stream's incarnation
 	value  uint64 // a message's position, or the id of a probe
 	origin uint64 // a message's client, or the number of nodes in an answer
 	data   []byte

@@ -9,8 +9,8 @@ import (
 
 // Positions at which a reader can start, besides those that servers have returned.
 const (
-	Earliest uint64 = 0              // before all retained messages
-	Now      uint64 = math.MaxUint64 // after them
+	Earliest uint64 = 0              // the position before all retained messages
+	Now      uint64 = math.MaxUint64 // the position after all retained messages
 )
 
 // maxSkew is how far a position from another server may be ahead of this server's clock. A later one means Now.
@@ -65,9 +65,10 @@ func (h *Hub) Open(ctx context.Context, read Read) (*Reader, error) {
 // Batch is the result of Reader.Next.
 type Batch struct {
 	Messages []Message
-	Bytes    int  // of their data
+	Bytes    int  // total size of the messages' data
 	More     bool // more messages follow, but exceed the limit
-	Dropped  bool // the stream was deleted or the channel was evicted, so the reader gets nothing more: open another one
+	// Dropped means that the stream was deleted or the channel was evicted, so the reader gets nothing more: open another one.
+	Dropped bool
 }
 
 // Next returns the messages after the reader's position, and advances that. They have at most limit bytes, unless the

@@ -12,9 +12,10 @@ import (
 type sender struct {
 	channel *channel
 	client  uint64     // hash of its name, which is the same on all servers
-	claim   fair.Claim // of Hub.retained
-	bytes   int        // of the claim: its messages and senderOverhead; 0 while it is not in channel.senders
-	paid    time.Time  // when the leaky bucket of its rate limit is empty again
+	claim   fair.Claim // claim on Hub.retained
+	// bytes is the size of the claim: its messages and senderOverhead; 0 while it is not in channel.senders.
+	bytes int
+	paid  time.Time // when the leaky bucket of its rate limit is empty again
 }
 
 // sender returns the sender of a client. The channel keeps a new one once it has reserved memory.
@@ -41,7 +42,7 @@ func (s *sender) charge(cost int, now time.Time) { s.paid = s.paidAfter(cost, no
 func (s *sender) reserve(size int, now time.Time) bool {
 	c, h := s.channel, s.channel.document.hub
 	if h.retained.Free() < int64(size+senderOverhead) {
-		h.reclaim(now) // which may drop s
+		h.reclaim(now) // this may drop s
 	}
 	if s.bytes == 0 {
 		size += senderOverhead

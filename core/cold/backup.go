@@ -53,7 +53,8 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 			continue
 		}
 		if !r.inClaimedTerm() || r.backoff.unsettled {
-			return // this node must claim the root for the new term before it numbers objects in that term
+			// This node must claim the root for the new term before it numbers objects in that term.
+			return
 		}
 		if n.Gone {
 			if err := deletion.BackupPart(ctx, w.claim.Load().roots, n.BackupID, r.ID()); err != nil {
@@ -76,7 +77,8 @@ func (w *backupWriter) backUp(ctx context.Context, r *replica) {
 			return
 		}
 		r.notes.Succeed()
-		w.kick() // wake the flusher for the backup's next step, or to delete garbage that the backup kept
+		// Wake the flusher for the backup's next step, or to delete garbage that the backup kept.
+		w.kick()
 	}
 }
 
@@ -109,8 +111,10 @@ func (w *backupWriter) backUpTo(ctx context.Context, r *replica, id manifest.Bac
 		return 0, manifest.BackupDamage{}
 	}
 	part := manifest.BackupPart{To: r.NextObject(), Root: r.published.root}
-	part.Root.Lineage = r.Lineage() // which shows a search the history that the bytes are of
-	if !r.inClaimedTerm() {         // the bound may be of a later term, and would then outrank the part of another leader
+	// The lineage tells a search which history the bytes belong to.
+	part.Root.Lineage = r.Lineage()
+	if !r.inClaimedTerm() {
+		// The bound may be of a later term, and would then outrank the part of another leader.
 		return 0, manifest.BackupDamage{}
 	}
 	if len(missing) > 0 {

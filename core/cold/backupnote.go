@@ -17,10 +17,11 @@ const BackupNotes = "backup/"
 // part may need.
 type BackupNote struct {
 	manifest.BackupID
-	Version uint64 `json:"-"`              // version of the metadata entry; 0 for a new one
-	Term    uint64 `json:"term"`           // Raft term of the leader that writes the group's part
-	To      uint64 `json:"to"`             // upper bound on the object numbers that the part needs; 0 until it is written
-	Gone    bool   `json:"gone,omitempty"` // the backup is being deleted
+	Version uint64 `json:"-"`    // version of the metadata entry; 0 for a new one
+	Term    uint64 `json:"term"` // Raft term of the leader that writes the group's part
+	// To is an upper bound on the object numbers that the part needs; 0 until it is written.
+	To   uint64 `json:"to"`
+	Gone bool   `json:"gone,omitempty"` // the backup is being deleted
 	manifest.BackupDamage
 }
 

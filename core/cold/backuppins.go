@@ -53,7 +53,7 @@ type keeper struct {
 	to   uint64
 	keys *deletion.ObjectSet // see backupPin
 
-	used, current bool // it has kept an object; it is in keptObjects.keepers
+	used, current bool // whether it has kept an object, and is in keptObjects.keepers
 }
 
 func (p backupPins) keeper(n BackupNote) keeper {
@@ -72,7 +72,7 @@ func (k *keeper) keeps(id coldobject.ID) bool {
 // and is not checked again until that backup is written, read or deleted. The zero value is ready for update.
 type keptObjects struct {
 	keepers []*keeper
-	by      map[string]*keeper // by the key of an object
+	by      map[string]*keeper // by object key
 }
 
 // update adopts the current pins. It removes and returns the objects whose keeper has changed.
@@ -168,7 +168,8 @@ func (l *backupLoader) nextUnread(r *replica, now time.Time) (note BackupNote, n
 		if pin.keys != nil || next != nil && !pin.readAt.Before(next.readAt) {
 			continue
 		}
-		blocks := func(k *keeper) bool { return k.used && (k.id == n.BackupID || r.scrub != nil) } // a scrub names all keepers
+		// A scrub names all keepers.
+		blocks := func(k *keeper) bool { return k.used && (k.id == n.BackupID || r.scrub != nil) }
 		if slices.ContainsFunc(r.published.kept.keepers, blocks) {
 			note, next = n, pin
 		}
@@ -308,7 +309,8 @@ func (c *backupParts) load(ctx context.Context, of *claim, n BackupNote, group u
 	covered := make([]bool, slot.Count(uint32(of.store.Groups)))
 	for _, part := range parts {
 		if part.Root.State == nil && part.Missing > 0 {
-			return errIncomplete // a restore has saved the part in place of a root that it could not read
+			// A restore has saved the part in place of a root that it could not read.
+			return errIncomplete
 		}
 		of.store.ShareOf(part.Root.Group, part.Root.Share).EachSlot(func(s uint32) { covered[s] = true })
 	}

@@ -28,7 +28,7 @@ type checkpointer struct {
 	count    *FlushStats
 	now      func() time.Time // see Options.Now
 	long     int              // number of long jobs that are running; see admitLong
-	longJobs sync.Map         // has the ids of their groups, and may be read without the lock
+	longJobs sync.Map         // set of the groups with a long job; readable without the lock
 }
 
 func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, count *FlushStats) *checkpointer {
@@ -47,8 +47,8 @@ func newCheckpointer(o *Options, c *atomic.Pointer[claim], uploads *uploader, co
 
 // A job is long if it writes or reads a table of several objects. These are the most long jobs that a node runs at a time.
 const (
-	maxLong        = maxPublishing - 1 // so that the checkpoints of other groups go on
-	maxLongBackups = maxLong - 1       // so that a split does not wait for a backup of all groups
+	maxLong        = maxPublishing - 1 // leaves a slot for the checkpoints of other groups
+	maxLongBackups = maxLong - 1       // keeps a split from waiting for a backup of all groups
 )
 
 // admitLong reports whether a group's job may do long work, given a limit on long jobs. If so, the job counts as long until
@@ -125,13 +125,15 @@ func (cp *checkpointer) checkpoint(ctx context.Context, r *replica) bool {
 	unchanged := p.root.Applied != 0 && p.root.Applied == cut.Next().Index || cut.Empty() && cut.MetadataVersion() == p.metadata
 	if unchanged && (plan.postponed || !r.rewriteTables && !resumes) && !r.isFinal() {
 		p.base, p.current = cut.Next(), true
-		p.releaseGarbage(unswept(r, cut), time.Now().Add(cp.manifest.Grace)) // objects may have become garbage because a split moved their streams
+		// Objects may have become garbage because a split moved their streams.
+		p.releaseGarbage(unswept(r, cut), time.Now().Add(cp.manifest.Grace))
 	} else if cp.write(ctx, r, cut, applied, plan, endStoring) {
 		r.Listed(p.root.Listing())
 	} else {
 		return false
 	}
-	p.done, p.failures, p.postponed = p.begun, 0, plan.postponed && !failed // a rewrite that fails waits for an interval
+	// A rewrite that fails waits for an interval.
+	p.done, p.failures, p.postponed = p.begun, 0, plan.postponed && !failed
 	r.Published(p.term, p.root.Applied)
 	return true
 }
@@ -249,7 +251,8 @@ func (cp *checkpointer) saveRoot(ctx context.Context, r *replica, cut *stream.Cu
 	if !endangered {
 		return err
 	}
-	if err := p.writer.Check(ctx); err != nil { // a later leader may have deleted the objects rightly
+	if err := p.writer.Check(ctx); err != nil {
+		// A later leader may have deleted the objects rightly.
 		return err
 	}
 	id, err := m.SaveRoots(ctx, &p.root, cp.now())
@@ -411,7 +414,8 @@ func (cp *checkpointer) mayPublish(ctx context.Context, r *replica, cut *stream.
 		return true
 	}
 	c := cp.claim.Load()
-	if r.isFinal() { // on shutdown there may be no further heartbeat; the children's roots suffice for a restore
+	if r.isFinal() {
+		// On shutdown there may be no further heartbeat; the children's roots suffice for a restore.
 		return !slices.ContainsFunc(cut.MovedSlots(), func(g stream.MovedSlots) bool {
 			child, err := manifest.ReadRoot(ctx, c.roots, g.Group)
 			return err != nil || child.Epoch != c.store.Epoch || child.Applied == 0

@@ -43,28 +43,29 @@ type world struct {
 	group    *machineGroup
 	stop     func()
 	outdated error
-	rewrite  time.Duration // from the next restart on
-	pacer    *pacer.Pacer  // likewise
-	pause    atomic.Int64  // before each Get and Put of the flusher
-	denials  atomic.Int32  // so many of the flusher's next probes get a false "not found"
-	requests int           // for backups
+	rewrite  time.Duration // Manifest.Rewrite; takes effect at the next restart
+	pacer    *pacer.Pacer  // takes effect at the next restart
+	pause    atomic.Int64  // delay before each Get and Put of the flusher
+	denials  atomic.Int32  // number of upcoming flusher probes that get a false "not found"
+	requests int           // number of backup requests
 
 	violations *invariants.Violations
 
 	splitting sync.Mutex      // protects splitOff from the heartbeat
-	splitOff  []*machineGroup // that came of splits
+	splitOff  []*machineGroup // groups created by splits
 	asked     atomic.Int32    // calls of askChild
 	silent    atomic.Bool     // askChild fails
 	stalled   atomic.Bool     // askChild times out
 
-	writing sync.Mutex // held while written changes, because a store's hook may write from the flusher's goroutine
+	// writing is held while written changes, because a store's hook may write from the flusher's goroutine.
+	writing sync.Mutex
 	written map[stream.Name]*written
 }
 
 // written is what a stream must have.
 type written struct {
 	data []byte
-	ends []uint64 // of its records
+	ends []uint64 // record end positions
 }
 
 func (s *written) add(data []byte) {
@@ -227,7 +228,7 @@ type span struct {
 	name     stream.Name
 	from, to uint64
 	parts    [][]byte
-	ends     []uint64 // of records
+	ends     []uint64 // record end positions
 }
 
 // read reads all streams of a state, through their cold objects, and returns their lengths.
@@ -446,7 +447,8 @@ func TestSeedsOfCheckpoints(t *testing.T) {
 // conclude ends the faults of a history, and checks the store.
 func (w *world) conclude(t *testing.T, random *rand.Rand) {
 	w.endFaults()
-	if len(w.splitOff) == 0 && w.group.Leads() { // a new leader writes all tables again, which would hide damage
+	if len(w.splitOff) == 0 && w.group.Leads() {
+		// A new leader writes all tables again, which would hide damage.
 		pass(10 * time.Minute)
 		w.checkPublished(t)
 	}
@@ -456,7 +458,8 @@ func (w *world) conclude(t *testing.T, random *rand.Rand) {
 	w.checkPublished(t)
 	w.checkBackups(t, true)
 
-	w.disk.Inject(faultfs.Rule{Op: faultfs.OpWrite, Nth: 1 + random.IntN(3), Err: errFault}) // costs only a backoff
+	// This fault costs only a backoff.
+	w.disk.Inject(faultfs.Rule{Op: faultfs.OpWrite, Nth: 1 + random.IntN(3), Err: errFault})
 	w.append("v1/last", []byte("y"))
 	w.awaitCheckpoint(t, testInterval+3*time.Second)
 	w.disk.ClearRules()

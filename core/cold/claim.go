@@ -58,7 +58,8 @@ func (rc *rootClaimer) claimRoot(ctx context.Context, r *replica, term uint64) e
 		rc.publishFailed(ctx, r, term, err)
 		return err
 	}
-	p.base.Index = p.root.Applied // 0 if the group has no checkpoint since the store was created or restored
+	// The index is 0 if the group has no checkpoint since the store was created or restored.
+	p.base.Index = p.root.Applied
 	// Keep this term's grace periods. If they restarted, a store that fails one write per period would never get an object
 	// deleted. The root is the last one that this leader wrote or tried to write, so it needs none of these objects.
 	if last := r.lastClaim; last != nil && last.term == term && p.root.Applied >= last.root.Applied {

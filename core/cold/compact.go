@@ -23,8 +23,10 @@ const idlePlanInterval = time.Hour
 // Compaction holds the settings for compacting cold objects in a store without a manifest. If Options.Manifest is set,
 // these settings are ignored, and compaction uses the checkpoint interval.
 type Compaction struct {
-	Interval time.Duration // time between compaction plans for a group that changes; 0 means DefaultInterval
-	Shared   bool          // other nodes also read the objects, and Reader.Pin does not cover their reads
+	// Interval is the time between compaction plans for a group that changes; 0 means DefaultInterval.
+	Interval time.Duration
+	// Shared means that other nodes also read the objects, and Reader.Pin does not cover their reads.
+	Shared bool
 }
 
 // movedGrace is the longest time for which an object's deletion is delayed after compaction has copied its ranges
@@ -64,8 +66,9 @@ type compactor struct {
 
 // compactionState is the compactor's state for one group.
 type compactionState struct {
-	due         time.Time // when to plan the next compaction
-	planned     uint64    // applied log index when a plan last found nothing to compact; 0 if the group has no log
+	due time.Time // when to plan the next compaction
+	// planned is the applied log index when a plan last found nothing to compact; 0 if the group has no log.
+	planned     uint64
 	plannedAt   time.Time
 	joinsAt     time.Time // plans before this time do not search for ranges to join
 	examination examination
@@ -166,14 +169,15 @@ func (c *compactor) beginTask(ctx context.Context, r *replica) {
 // copyRanges starts a background task that plans a group's next compacted object and reads the ranges for it.
 func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 	term, marks := r.Term(), r.compaction.examination.planning()
-	if !c.hasManifest { // with a manifest, objects also hold checkpoint tables, which Plan would take for unused bytes
+	if !c.hasManifest {
+		// With a manifest, objects also hold checkpoint tables, which Plan would take for unused bytes.
 		marks.Size = r.compaction.plainSizes.lookup(ctx, source{c.store, r.ID()}, l.state.ObjectSize)
 	}
 	var ranges []coldobject.Range
 	var sources []uint64
 	emptied := false // no readable stale object has live ranges
 	noJoins := time.Now().Before(r.compaction.joinsAt)
-	var pause time.Duration // of the search for ranges to join
+	var pause time.Duration // delay before the next search for ranges to join
 	c.tasks.start(func() (err error) {
 		defer l.pin.Release()
 		var plan []compaction.Copy
@@ -183,7 +187,8 @@ func (c *compactor) copyRanges(ctx context.Context, r *replica, l frozenGroup) {
 		}
 		from := copier{source: source{c.store, r.ID()}, sizes: sizesIn(l.state, plan)}
 		sources = slices.Sorted(maps.Keys(from.sizes))
-		emptied = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] }) // Plan takes them first
+		// Plan takes stale objects first.
+		emptied = !slices.ContainsFunc(sources, func(object uint64) bool { return marks.Stale[object] })
 		l.state.Release()
 		l.state, marks.Size = nil, nil // free the state before the slow reads
 		if plan, err = c.limitToDiskSpace(r.ID(), plan, marks.Stale); err != nil {
@@ -335,8 +340,10 @@ func (c *compactor) commitRanges(ctx context.Context, r *replica, command stream
 	r.backoff.Succeed()
 	c.count.Compactions.Add(1)
 	c.count.CompactedBytes.Add(payload(command))
-	r.compaction.due = time.Now()  // after the groups that are waiting, because this one may never run out of work
-	if !r.Refers(command.Object) { // the copied streams were all deleted meanwhile, so do not compact again at once
+	// Queue behind the waiting groups, because this one may never run out of work.
+	r.compaction.due = time.Now()
+	if !r.Refers(command.Object) {
+		// The copied streams were all deleted meanwhile, so do not compact again at once.
 		r.compaction.due = time.Now().Add(c.settings.Interval)
 	}
 	c.kick()

@@ -89,7 +89,7 @@ type copier struct {
 	// one processor, as its pace assumes.
 	turn     iolock.Mutex
 	buffered int        // bytes of the buffers in use
-	freed    *sync.Cond // of turn
+	freed    *sync.Cond // signals that buffers were freed; its lock is turn
 }
 
 // waitingStore unlocks a mutex during each read.
@@ -113,7 +113,7 @@ func (c *copier) read(ctx context.Context, plan []compaction.Copy, limit int) ([
 	slices.SortFunc(pieces, func(a, b piece) int {
 		return cmp.Or(cmp.Compare(a.object, b.object), cmp.Compare(a.offset, b.offset))
 	})
-	var failure *unreadable // of the first object that failed, in the order of the plan
+	var failure *unreadable // error of the first object that failed, in plan order
 	var workers sync.WaitGroup
 	for range parallelObjects {
 		workers.Go(func() {

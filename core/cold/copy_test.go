@@ -15,7 +15,7 @@ import (
 
 // The end of a record takes a byte in an object's index, so a plan of tiny records makes an object of twice its size.
 func TestACopyOfTinyRecordsStaysWithinItsLimit(t *testing.T) {
-	const size = 1000 // of each old object, in records of one byte
+	const size = 1000 // size of each old object, in records of one byte
 	store, err := dirstore.Open(dirstore.Options{FS: faultfs.New(), Dir: "cold"})
 	if err != nil {
 		t.Fatal(err)
@@ -84,7 +84,8 @@ func TestACopyReadsSeveralObjectsAtATime(t *testing.T) {
 		if err != nil || len(ranges) != 1 || !bytes.Equal(ranges[0].Parts[0], want) {
 			t.Fatalf("%d ranges, or other bytes, %v", len(ranges), err)
 		}
-		if all := store.Take(nil); len(all) != 2*objects || all.Waves() != 6 { // an index and the bytes of each
+		if all := store.Take(nil); len(all) != 2*objects || all.Waves() != 6 {
+			// Each object takes one read for its index and one for its bytes.
 			t.Errorf("%d requests in %d waves, want %d in 6", len(all), all.Waves(), 2*objects)
 		}
 	})

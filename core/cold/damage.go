@@ -19,7 +19,7 @@ import (
 type Damage struct {
 	Key    string `json:"key"`
 	Index  bool   `json:"index,omitempty"`  // the read was of the object's index
-	Offset uint64 `json:"offset,omitempty"` // otherwise, the range that was read
+	Offset uint64 `json:"offset,omitempty"` // start of the range that was read, unless Index is set
 	Length uint64 `json:"length,omitempty"`
 	// Anywhere is set by a finder that does not know the part. Check finds it.
 	Anywhere bool `json:"anywhere,omitempty"`
@@ -126,8 +126,8 @@ type DamageNote struct {
 	// Member is set if each member keeps its own copies. The note then says only that this member has no good one.
 	Member string `json:"member,omitempty"`
 
-	Group   uint32 `json:"-"` // whose state has the note
-	Version uint64 `json:"-"` // of the metadata entry; 0 for a new one
+	Group   uint32 `json:"-"` // the group whose state has the note
+	Version uint64 `json:"-"` // version of the metadata entry; 0 for a new one
 }
 
 // EntryKey returns the key of the note's metadata entry.
@@ -163,7 +163,7 @@ func ReadDamageNote(group uint32, value []byte, version uint64) (DamageNote, err
 // safe for concurrent use.
 type DamageReader struct {
 	mu       sync.Mutex
-	versions []uint64 // of the entries, as of the last call
+	versions []uint64 // versions of the entries, as of the last call
 	notes    []DamageNote
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	askTimeout   = 10 * time.Second // for one descendant
+	askTimeout   = 10 * time.Second // timeout per descendant
 	maxAnswerAge = 10 * time.Second // how long an answer allows deletions to begin
 	// maxUnusedAge replaces maxAnswerAge for an answer's first use. Otherwise a group would never
 	// delete while the turns of other groups are long.
@@ -21,13 +21,13 @@ const (
 // descendants is what a leader has learned from the groups that were split from its group, directly
 // or not. It asks them only if one of them has no replica on this node.
 type descendants struct {
-	damage []DamageNote // of the last answer; at most MaxDamageNotes for each group
-	at     time.Time    // of the last answer
+	damage []DamageNote // notes in the last answer; at most MaxDamageNotes per group
+	at     time.Time    // time of the last answer
 	unused bool
 
 	asking bool
 	pause  backoff.Cooldown
-	err    error // of the last attempt
+	err    error // error of the last attempt
 }
 
 // waiting reports whether an answer is under way, or a failure has begun a pause.

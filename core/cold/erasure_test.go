@@ -22,13 +22,13 @@ const day = 24 * time.Hour
 type archive struct {
 	*world
 	deadline    time.Duration
-	interval    time.Duration // of checkpoints, from the next election on
-	skipped     atomic.Int64  // by which the wall clock is ahead
+	interval    time.Duration // checkpoint interval; takes effect at the next election
+	skipped     atomic.Int64  // how far the wall clock is ahead
 	objectBytes int
 	streams     []stream.Name // in the order of their deletion
 	deleted     map[stream.Name]time.Time
-	objects     map[string]liveObject // that the root needed at the last look
-	longestStay time.Duration         // of deleted bytes in such an object
+	objects     map[string]liveObject // objects that the root needed at the last poll
+	longestStay time.Duration         // longest time that deleted bytes stayed in a needed object
 }
 
 type liveObject struct {

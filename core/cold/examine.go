@@ -21,14 +21,15 @@ const maxExamined = 64
 // erasureSchedule).
 type examination struct {
 	day   int64    // day of the last examination, in days since 1970; 0 before the first
-	term  uint64   // in which it began
+	term  uint64   // term in which the last examination began
 	left  []uint64 // objects still to examine today
 	marks compaction.Marks
 	// failed are the objects whose reads have failed without proof of damage. They are left out until the other work is done.
 	failed []uint64
 	missed outage // the next examination also covers the windows that began in it
 	all    bool   // the next examination covers all objects, not only that day's subset
-	clean  bool   // the examination is done, and compaction has no readable stale object left to copy live bytes from
+	// clean means that the examination is done, and compaction has no readable stale object left to copy live bytes from.
+	clean bool
 }
 
 // outage is a range of days, both included, on which a group may have had no leader. The zero value means none.
@@ -62,10 +63,12 @@ func (r *replica) tables() []uint64 {
 // firstDay returns the day on which the oldest window began that the given day's examination covers.
 func (e *examination) firstDay(s erasureSchedule, day int64, term uint64) int64 {
 	first := day - s.window + 1
-	if e.day != 0 && e.term == term { // no other leader has covered the days in between, on which the store may have failed
+	if e.day != 0 && e.term == term {
+		// No other leader has covered the days in between, on which the store may have failed.
 		first = min(first, e.day+1)
 	}
-	if e.missed != (outage{}) && day <= e.missed.to+maxWindowDays { // later, another leader has caught up
+	if e.missed != (outage{}) && day <= e.missed.to+maxWindowDays {
+		// After that window, another leader has caught up.
 		first = min(first, e.missed.from)
 	}
 	return first
@@ -87,7 +90,8 @@ func (r *replica) beginExamination(s erasureSchedule, now time.Time, state *stre
 		return !e.all && !late && day-s.phase(coldobject.Of(r.ID(), object), day) < first
 	})
 	e.day, e.term, e.missed, e.all, e.clean = day, term, outage{}, false, false
-	e.marks.Unreadable = make(map[uint64]bool) // retry unreadable objects, which may have been repaired
+	// Retry unreadable objects, which may have been repaired.
+	e.marks.Unreadable = make(map[uint64]bool)
 	stale := make(map[uint64]bool)
 	maps.Copy(stale, e.marks.Stale)
 	maps.DeleteFunc(stale, func(object uint64, _ bool) bool { return state.ObjectSize(object) == 0 })

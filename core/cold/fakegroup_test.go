@@ -14,7 +14,7 @@ import (
 // about flushed ranges, plus the truth to compare reads with. All bytes count
 // as safe in the log until they are flushed.
 type fakeGroup struct {
-	cold.Publishable // only with a manifest
+	cold.Publishable // set only with a manifest
 
 	id     uint32
 	budget *cold.Budget
@@ -35,7 +35,7 @@ type fakeGroup struct {
 type fakeStream struct {
 	id    uint64
 	data  []byte   // all that was ever appended
-	ends  []uint64 // of its records
+	ends  []uint64 // record end positions
 	start uint64   // memory holds [start, len(data))
 	spans []fakeSpan
 }

@@ -30,7 +30,8 @@ func TestAnOrphanOfThePresentTermLeaves(t *testing.T) {
 		if left := w.holding(t, marker); len(left) > 0 {
 			t.Errorf("after the fence that settles the commit, deleted bytes are in %q", left)
 		}
-		if err := w.store.Put(t.Context(), orphans[0], content); err != nil { // a delayed copy of the request
+		// Simulate a delayed copy of the request.
+		if err := w.store.Put(t.Context(), orphans[0], content); err != nil {
 			t.Fatal(err)
 		}
 		pass(2 * time.Hour)

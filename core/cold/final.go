@@ -45,7 +45,8 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 	all.SetLimit(finalAtOnce)
 	var mu sync.Mutex
 	var failed []uint32
-	for _, r := range slices.Backward(f.replicas.all) { // highest number first: a split's parent waits for its child's root
+	// Go from the highest number down: a split's parent waits for its child's root.
+	for _, r := range slices.Backward(f.replicas.all) {
 		if term := terms[r.ID()]; term != 0 {
 			all.Go(func() error {
 				if !f.finish(ctx, r, term) {
@@ -69,7 +70,8 @@ func (f *Flusher) Finish(ctx context.Context, terms map[uint32]uint64) error {
 // use.
 func (f *Flusher) finish(ctx context.Context, r *replica, term uint64) bool {
 	o, count := f.options, new(FlushStats)
-	o.Trace, o.CompactedBytes = noTrace, func(uint32) int { return 0 } // one object at a time; see finalAtOnce
+	// Write one object at a time; see finalAtOnce.
+	o.Trace, o.CompactedBytes = noTrace, func(uint32) int { return 0 }
 	own := newCheckpointer(&o, &f.claim, newUploader(&o, &f.claim, count), count)
 	group := &stoppedGroup{Group: r.Group, term: term}
 	last := newReplica(group, &replicaSet{options: &o, count: count, jobs: newJobRunner(func() {})})

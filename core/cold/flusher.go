@@ -46,7 +46,7 @@ const (
 // Options configure a Flusher. Store, Reader and Budget are required.
 type Options struct {
 	Store  objstore.Store
-	Reader *Reader // reads from the same store as Store; objects that it has pinned are not deleted yet
+	Reader *Reader // reads the same store as Store; its pins delay the deletion of objects
 	Budget *Budget
 	Logger *slog.Logger     // nil disables logging
 	Pacer  *pacer.Pacer     // nil runs all jobs at full speed
@@ -54,10 +54,11 @@ type Options struct {
 
 	Violations *invariants.Violations // optional
 
-	Manifest    *Manifest     // if nil, no checkpoints are written, only cold objects
-	Compact     *Compaction   // ignored if Manifest is set; if both are nil, compaction is off
-	ObjectBytes int64         // target payload size of an object; 0 means DefaultObjectBytes
-	ScanEvery   time.Duration // interval between scans for orphans (uncommitted objects); 0 means DefaultScanEvery
+	Manifest    *Manifest   // if nil, no checkpoints are written, only cold objects
+	Compact     *Compaction // ignored if Manifest is set; if both are nil, compaction is off
+	ObjectBytes int64       // target payload size of an object; 0 means DefaultObjectBytes
+	// ScanEvery is the interval between scans for orphans (uncommitted objects); 0 means DefaultScanEvery.
+	ScanEvery time.Duration
 
 	// EraseWithin is the time within which deleted bytes leave the objects that a group needs. It must be between
 	// MinEraseWithin and MaxEraseWithin; 0 means DefaultEraseWithin.
@@ -121,8 +122,8 @@ func (o Options) withDefaults() Options {
 // schedules them all. Flushes and checkpoints have their own goroutines (see jobRunner), and so has eviction. The
 // Flusher's other methods may be called concurrently with Run.
 type Flusher struct {
-	options  Options               // with defaults
-	claim    atomic.Pointer[claim] // nil until the object store is verified to belong to this cluster
+	options  Options               // defaults are filled in
+	claim    atomic.Pointer[claim] // nil until the store is verified to belong to this cluster
 	kick     chan struct{}
 	retry    chan struct{}
 	requests chan func(context.Context) // see Flusher.request
@@ -375,25 +376,27 @@ func (f *Flusher) pauses() []*backoff.Cooldown {
 
 // FlushStats holds a Flusher's counters. All but the gauges are cumulative.
 type FlushStats struct {
-	Objects        stats.Counter // objects uploaded and committed
-	ObjectBytes    stats.Counter // total size of those objects
-	StreamBytes    stats.Counter // stream bytes in them
-	EvictedBytes   stats.Counter // memory freed
-	CommitFailures stats.Counter // flushes and deletions whose commit failed or has an unknown outcome
+	Objects      stats.Counter // objects uploaded and committed
+	ObjectBytes  stats.Counter // total size of those objects
+	StreamBytes  stats.Counter // stream bytes in them
+	EvictedBytes stats.Counter // memory freed
+	// CommitFailures counts the flushes and deletions whose commit failed or has an unknown outcome.
+	CommitFailures stats.Counter
 	Checkpoints    stats.Counter // checkpoints written to the manifest
 	Compactions    stats.Counter // objects written by compaction
 	CompactedBytes stats.Counter // stream bytes in the objects written by compaction
 	Deleted        stats.Counter // objects deleted as garbage
 	Orphans        stats.Counter // objects deleted as orphans
-	Overdue        stats.Counter // a gauge: objects that were due for deletion after the sweeper's last turn; see sweeper.measure
+	// Overdue is a gauge of the objects that were due for deletion after the sweeper's last turn; see sweeper.measure.
+	Overdue stats.Counter
 
 	// These gauges are about the groups that this node leads; see inspector.measure.
 	Missing        stats.Counter // missing objects that hold up deletions
 	DamagedBackups stats.Counter
 	NewestBackup   stats.Counter // Unix time of the newest complete backup, or 0
-	BackupAge      stats.Counter // its age in seconds, at least 1; 0 if there is none
+	BackupAge      stats.Counter // age of NewestBackup in seconds, at least 1; 0 if there is none
 
-	AutomaticBackups stats.Counter // likewise a gauge; see deletion.IsAutomatic
+	AutomaticBackups stats.Counter // a gauge; see deletion.IsAutomatic
 }
 
 // Stats returns the current values of the Flusher's counters.

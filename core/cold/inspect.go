@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	maxInspections = 4 // at a time
+	maxInspections = 4 // limit on concurrent inspections
 
 	// Findings allow deletions for half of the grace period, within these limits.
 	minFindingsAge, maxFindingsAge = 20 * time.Second, 30 * time.Minute
@@ -48,7 +48,7 @@ type inspectionState struct {
 	saved    bool     // a checkpoint has saved the roots of all groups as a backup
 	listed   []string // deletion.Request.Damaged of the last one that began
 	pause    backoff.Cooldown
-	err      error // of the last attempt
+	err      error // error of the last attempt
 
 	// The remaining fields describe the findings that the group's gate has.
 	term    uint64 // 0 if there are none
@@ -148,7 +148,8 @@ func (in *inspector) due(r *replica, now time.Time) time.Time {
 	case len(s.backups)+len(r.gate.Findings().Backups) > 0:
 		pause := min(max(m.Grace, m.Interval), time.Hour)
 		for id, to := range s.backups {
-			if to != 0 && !in.complete[id] { // other leaders may be writing their parts; the pauses double
+			if to != 0 && !in.complete[id] {
+				// Other leaders may be writing their parts; the pauses double.
 				pause = min(pause, max(s.at.Sub(s.changed), in.retry()))
 			}
 		}
@@ -234,7 +235,8 @@ func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
 	}
 	began, damaged := time.Now(), in.options.Reader.Damaged()
 	due := p.deletable(began, pins, math.MaxInt)
-	if len(due) > 0 || s.deleting { // one reading of the tables also serves the objects that will be due soon
+	if len(due) > 0 || s.deleting {
+		// One reading of the tables also serves the objects that will be due soon.
 		request.Candidates = slices.Collect(maps.Keys(p.unneeded))
 	}
 	s.running, s.wanted, s.deleting = true, false, false
@@ -260,7 +262,8 @@ func (in *inspector) start(ctx context.Context, r *replica, task *taskRunner) {
 			s.ended, s.awaited = s.begun, len(due) > 0
 			s.wanted = s.wanted || found.Unfinished
 			in.update(r, found)
-			if maps.Equal(request.Backups, bounds) { // otherwise the next inspection follows at once
+			// If the backups have changed, the next inspection follows at once.
+			if maps.Equal(request.Backups, bounds) {
 				in.postpone(s, p, found.Vetoes, due)
 				in.adopt(ctx, r)
 			}

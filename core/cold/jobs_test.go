@@ -25,7 +25,7 @@ type meteredStore struct {
 	bytes, mostBytes    int
 	groups              map[uint32]int
 	mostGroups          int
-	parts, tables, most int                 // parts of tables so far, in flight, and the most in flight
+	parts, tables, most int                 // table parts: total, in flight, and peak in flight
 	fails               func(part int) bool // may be nil
 }
 
@@ -120,7 +120,7 @@ func TestGroupsFlushConcurrentlyWithinTheirMemory(t *testing.T) {
 			}
 			w.flusher.Kick()
 			pass(2 * time.Second)
-			const overhead = 200 // of an object
+			const overhead = 200 // bytes per object
 			if store.mostGroups != c.groups || store.mostBytes > max(c.memory, 10_000+overhead) || w.flusher.Stats().Objects != 12 {
 				t.Errorf("%+v: %d groups upload %d bytes at a time; %+v", c, store.mostGroups, store.mostBytes, w.flusher.Stats())
 			}

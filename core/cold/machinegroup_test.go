@@ -19,18 +19,22 @@ type machineGroup struct {
 	id     uint32
 	budget *cold.Budget
 
-	mu              sync.Mutex
-	machine         *stream.Machine
-	term            uint64 // 0 while it does not lead
-	newest          uint64 // term of the group
-	applied         uint64
-	serial          uint64
-	commit          func(*stream.Command) (applied bool, err error) // nil: all goes well
-	stall           func(*stream.Command) bool                      // selects one proposal that becomes late; nil: none
-	late            *stream.Command                                 // has an unknown outcome, and is applied just before the next proposal
-	listed          manifest.GroupStatus                            // for the heartbeat
-	made            uint64                                          // term of the split that it came of, or 0
-	proposeToParent func(*stream.Command) error                     // proposes to the group that this one was split from
+	mu      sync.Mutex
+	machine *stream.Machine
+	term    uint64 // 0 while it does not lead
+	newest  uint64 // term of the group
+	applied uint64
+	serial  uint64
+	commit  func(*stream.Command) (applied bool, err error) // nil: all goes well
+	// stall, if not nil, selects one proposal that becomes late.
+	stall func(*stream.Command) bool
+	// late has an unknown outcome, and is applied just before the next proposal.
+	late   *stream.Command
+	listed manifest.GroupStatus // status for the heartbeat
+	// made is the term of the split that created the group, or 0.
+	made uint64
+	// proposeToParent proposes to the group that this one was split from.
+	proposeToParent func(*stream.Command) error
 }
 
 var _ cold.Group = (*machineGroup)(nil)

@@ -70,7 +70,7 @@ func (f *Flusher) requestAsLeader(ctx context.Context, group uint32, job func(co
 // Move has the bytes of flushed ranges that go to a new object.
 type Move struct {
 	Ranges    []coldobject.Range
-	Divisions []stream.Division // that make Ranges whole flushed ranges
+	Divisions []stream.Division // divisions that make Ranges whole flushed ranges
 	Sources   []uint64          // the objects that have the ranges now
 }
 
@@ -125,7 +125,8 @@ func (f *Flusher) Recovered(ctx context.Context, key string) error {
 		for _, r := range f.replicas.all {
 			if e, object := &r.compaction.examination, id.In(r.ID()); e.marks.Unreadable[object] {
 				delete(e.marks.Unreadable, object)
-				e.failed, e.clean = append(e.failed, object), false // it is yet to be searched for deleted bytes
+				// The object has yet to be searched for deleted bytes.
+				e.failed, e.clean = append(e.failed, object), false
 				r.compaction.planned = 0
 			}
 		}
@@ -171,8 +172,8 @@ type renewal struct {
 	term    uint64
 	rewrite bool
 
-	claim  *published // under which a checkpoint was asked for
-	before int        // its number of checkpoints at that time
+	claim  *published // claim under which a checkpoint was requested
+	before int        // the claim's checkpoint count at the time of the request
 }
 
 // await returns once step reports true.

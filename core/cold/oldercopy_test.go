@@ -178,7 +178,8 @@ func TestGateKeepsTheBytesOfAChildWithoutARoot(t *testing.T) {
 		w.stored(t, "v1/later")
 		pass(3 * testGrace)
 		w.wantObject(t, key, !is("whole"))
-		saved, unsaved := w.group.Backups(), is("whole") || is("lost, silent") // the latter looks like a healthy change of store
+		// The case "lost, silent" looks like a healthy change of store.
+		saved, unsaved := w.group.Backups(), is("whole") || is("lost, silent")
 		if s := w.flusher.Stats(); (s.Missing == 0) != is("whole") || (len(saved) == 0) != unsaved {
 			t.Fatalf("backups %v; %+v", saved, s)
 		}

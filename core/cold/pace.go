@@ -21,8 +21,8 @@ type pace struct {
 	budget *Budget
 	lead   time.Duration // see leadDivisor; 0 without a manifest
 
-	flushed  atomic.Int64              // Budget.grown less the unflushed bytes, when those were last counted
-	deadline atomic.Pointer[time.Time] // of the next checkpoint; nil if there is none
+	flushed  atomic.Int64              // Budget.grown minus the unflushed bytes, at the last count
+	deadline atomic.Pointer[time.Time] // deadline of the next checkpoint; nil if there is none
 }
 
 // begin begins a job, and returns a context that carries it. It may be called concurrently.

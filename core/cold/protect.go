@@ -15,7 +15,7 @@ const protectionRetry = 5 * time.Minute
 
 // protection is what a leader remembers about the objects that it keeps because they may repair damage.
 type protection struct {
-	term     uint64          // in which the losses were accepted
+	term     uint64          // term in which the losses were accepted
 	accepted []string        // keys of damaged objects that an operator has given up
 	kept     map[string]bool // by key; at most the group's garbage and orphans
 }
@@ -94,7 +94,8 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 	var stakes []stake
 	for _, g := range r.heirs() {
 		if at := stakeOf(g, keys, id); len(at.damaged) > 0 {
-			at.older = at.older && g == r.Group // the other groups need not be relatives, so only their ranges count
+			// The other groups need not be relatives, so only their ranges count.
+			at.older = at.older && g == r.Group
 			at.state = g.Freeze()
 			defer at.state.Release()
 			stakes = append(stakes, at)
@@ -138,7 +139,7 @@ func (s *sweeper) protects(ctx context.Context, r *replica, key string) bool {
 
 // stake is the damage of one group, for comparison with an unreferenced object.
 type stake struct {
-	damaged map[uint64]bool // by the group's object number
+	damaged map[uint64]bool // by object number within the group
 	older   bool            // the unreferenced object is older than one of those
 	state   *stream.Snapshot
 }

@@ -23,8 +23,10 @@ const (
 // Manifest configures the checkpoints that a Flusher writes to the object store. They allow groups to be read and
 // rebuilt without their nodes.
 type Manifest struct {
-	Interval time.Duration // time between checkpoints of a group that changes; 0 means DefaultInterval
-	Grace    time.Duration // how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace
+	// Interval is the time between checkpoints of a group that changes; 0 means DefaultInterval.
+	Interval time.Duration
+	// Grace is how long unreferenced objects are kept for readers of older roots; 0 means DefaultGrace.
+	Grace time.Duration
 	// Rewrite limits the age of a root's full table: its first table, which has all streams, whereas later tables have
 	// only changes. Once that table is older, a checkpoint replaces all the root's tables with one new full table,
 	// provided that streams have changed since. 0 means DefaultRewrite.
@@ -58,21 +60,26 @@ type published struct {
 	root     manifest.Root
 	metadata uint64      // version of the metadata entries in the root (see Cut.MetadataVersion)
 	base     stream.Base // the checkpoint that the next, incremental one builds on
-	current  bool        // this leader wrote the root or found it up to date, so the root names no uncommitted stream data
+	// current means that this leader wrote the root or found it up to date, so the root names no uncommitted stream data.
+	current bool
 
-	due       time.Time // the latest start of the next checkpoint
-	periodic  bool      // due is an interval after the last checkpoint, so the next one may start early (see pace.start)
-	staggered bool      // a checkpoint has started early
-	failures  int       // checkpoints that have failed in a row
-	postponed bool      // the last checkpoint has left out a rewrite, which is due once the node has no long job
+	due time.Time // the latest start of the next checkpoint
+	// periodic means that due is an interval after the last checkpoint, so the next one may start early (see pace.start).
+	periodic  bool
+	staggered bool // a checkpoint has started early
+	failures  int  // checkpoints that have failed in a row
+	// postponed means that the last checkpoint has left out a rewrite, which is due once the node has no long job.
+	postponed bool
 
-	begun          int    // number of checkpoints that have begun
-	sampled        uint64 // applied log index at which hasRottenTable last read the tables
-	done, doneFull int    // the value of begun for the last one that succeeded, and for the last such one with all entries
+	begun   int    // number of checkpoints that have begun
+	sampled uint64 // applied log index at which hasRottenTable last read the tables
+	// done and doneFull are the values of begun for the last successful checkpoint and the last successful full one.
+	done, doneFull int
 
-	unproposed []string             // keys of table and metadata objects of the running checkpoint; never proposed to Raft
+	// unproposed holds the keys of the running checkpoint's table and metadata objects, which are never proposed to Raft.
+	unproposed []string
 	unneeded   map[string]time.Time // unreferenced objects, and when each may be deleted
-	kept       keptObjects          // those that were due, and that a backup keeps
+	kept       keptObjects          // objects that were due for deletion, but that a backup keeps
 
 	backups map[manifest.BackupID]*backupPin // the objects that each named backup needs
 }
@@ -190,7 +197,8 @@ func (p *published) deletable(now time.Time, pinned backupPins, limit int) (keys
 			keys = append(keys, key)
 		}
 	}
-	if len(p.unneeded) < before/2 { // a map never shrinks, and iterating costs time in proportion to its capacity
+	if len(p.unneeded) < before/2 {
+		// A map never shrinks, and iterating costs time in proportion to its capacity.
 		p.unneeded = maps.Collect(maps.All(p.unneeded))
 	}
 	return keys

@@ -25,10 +25,11 @@ type reclaimer struct {
 	trace    traceFunc
 	pace     *pace
 	jobs     *jobRunner
-	stalled  backoff.Cooldown // backs off while memory is over a watermark and nothing can be flushed
+	stalled  backoff.Cooldown // backoff while memory is over a watermark with nothing to flush
 
-	flushes  int   // that are running
-	flushing int64 // their stream bytes, which count as freed when the reclaimer decides on another flush
+	flushes int // number of running flushes
+	// flushing is the stream bytes of the running flushes. They count as freed when the reclaimer decides on another flush.
+	flushing int64
 }
 
 // maxFlushes is the most groups that a node flushes at a time. Their uploads share memory (see uploader.share).
@@ -49,7 +50,8 @@ func (c *reclaimer) reclaim(ctx context.Context) { c.continueTurn(ctx, time.Now(
 // may be waiting for a deletion.
 func (c *reclaimer) continueTurn(ctx context.Context, began time.Time) {
 	for ctx.Err() == nil {
-		grown := c.budget.grown.Load() // read before memory is measured, so that the alarm set below misses no append
+		// Read before memory is measured, so that the alarm set below misses no append.
+		grown := c.budget.grown.Load()
 		c.evictor.free(Group.Evict)
 		unflushed, fullest, busy := c.pickGroup()
 		c.pace.update(unflushed, grown, c.replicas.all)
@@ -119,7 +121,8 @@ func (c *reclaimer) headroom(unflushed int64) int64 {
 	watermarks := c.budget.targets()
 	headroom := min(watermarks.Flush-unflushed, watermarks.Evict-c.budget.Hot()) + c.flushing + 1
 	if c.roots != nil {
-		headroom = min(headroom, c.uploads.objectBytes) // by then, one group may have enough bytes for a whole object
+		// By then, one group may have enough bytes for a whole object.
+		headroom = min(headroom, c.uploads.objectBytes)
 	}
 	return headroom
 }
@@ -177,7 +180,8 @@ func (c *reclaimer) flush(ctx context.Context, r *replica, next func()) {
 	ctx, end := c.trace(ctx, r.ID())
 	ctx, job := c.pace.begin(ctx, pacer.Flush, min(r.Unflushed(), objects*c.uploads.objectBytes))
 	size := sizeOfChunks(chunks)
-	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) }) // compaction later reads an object's chunks in name order
+	// Compaction later reads an object's chunks in name order.
+	slices.SortFunc(chunks, func(a, b Chunk) int { return strings.Compare(string(a.Name), string(b.Name)) })
 	var drafts []draft
 	for ; len(chunks) > 0; objects-- {
 		d := draft{object: r.NextObject(), chunks: chunks}

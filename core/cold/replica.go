@@ -21,7 +21,7 @@ type replica struct {
 	count *FlushStats
 	gate  *deletion.Gate
 	jobs  *jobRunner
-	set   *replicaSet // which has this replica
+	set   *replicaSet // the set that contains this replica
 
 	// storing is held from the choice of an object's ranges and number until its commit. The state accepts objects only
 	// in the order of their numbers, and each unflushed byte only once. Flusher.Run never waits for this lock.
@@ -29,13 +29,15 @@ type replica struct {
 	// publishing is the job that writes a checkpoint or a backup, or nil. While it runs, only it changes r.published.
 	publishing *publishing
 
-	backoff       groupBackoff     // pauses the group's jobs after a failed proposal
-	notes         backoff.Cooldown // pauses the steps of backups after a refused note
-	puts          backoff.Cooldown // pauses the group's uploads after a failed one
-	failedPuts    int              // uploads that have failed in a row
-	published     *published       // nil unless this node has claimed the group's root (see rootClaimer)
-	lastClaim     *published       // the previous value of published, from a failed write until the next claim
-	rewriteTables bool             // a checkpoint must soon rewrite all stream entries, e.g. to drop deleted bytes
+	backoff    groupBackoff     // pauses the group's jobs after a failed proposal
+	notes      backoff.Cooldown // pauses the steps of backups after a refused note
+	puts       backoff.Cooldown // pauses the group's uploads after a failed one
+	failedPuts int              // uploads that have failed in a row
+	published  *published       // nil unless this node has claimed the root (see rootClaimer)
+	// lastClaim is the previous value of published, from a failed write until the next claim.
+	lastClaim *published
+	// rewriteTables means that a checkpoint must soon rewrite all stream entries, e.g. to drop deleted bytes.
+	rewriteTables bool
 
 	sweep       sweepState
 	protection  protection

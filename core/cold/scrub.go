@@ -28,8 +28,9 @@ type scrubber struct {
 	checkpoints *checkpointer // nil without a manifest
 	backups     *backupLoader
 	tasks       *taskRunner
-	digests     func(ctx context.Context, group uint32, left func(stream.Name)) error // see Options.ScrubDigests
-	reclaim     func(context.Context)
+	// digests is Options.ScrubDigests.
+	digests func(ctx context.Context, group uint32, left func(stream.Name)) error
+	reclaim func(context.Context)
 }
 
 // scrub holds the progress of one group's scrub, which runs on the group's leader. A scrub removes deleted bytes from
@@ -45,8 +46,9 @@ type scrub struct {
 	retryAt   time.Time
 	unneeded  []string // keys of the objects whose deletion the scrub waits for
 
-	inspections                 int  // the value of inspectionState.begun at the scrub's last checkpoint
-	accepting                   bool // the scrub is about to accept the losses that an inspection finds
+	inspections int // inspectionState.begun at the scrub's last checkpoint
+	// accepting means that the scrub is about to accept the losses that an inspection finds.
+	accepting                   bool
 	digestsScrubbed, tablesRead bool // the tasks of scrubDigests and findBackupsByTables are done
 }
 
@@ -241,7 +243,8 @@ func (sc *scrubber) shortenGrace(ctx context.Context, r *replica) (scrubStep, bo
 			r.published.unneeded[key] = soon
 		}
 	}
-	sc.backups.nextUnread(r, time.Now()) // called for its side effect: it adds each backup to r.published.backups
+	// This call is for its side effect: it adds each backup to r.published.backups.
+	sc.backups.nextUnread(r, time.Now())
 	for _, pin := range r.published.backups {
 		pin.readAt, pin.err = soon, nil
 	}
@@ -297,7 +300,8 @@ func (sc *scrubber) awaitDeletions(_ context.Context, r *replica) (scrubStep, bo
 			why = fmt.Sprintf("the checkpoint of group %d needs deleted objects, or cannot be read", veto.Group)
 		}
 		why = cmp.Or(why, deleting)
-		p.unneeded[key] = earlier(p.unneeded[key], time.Now().Add(scrubPause)) // a failed Sweep begins another grace period
+		// A failed Sweep begins another grace period.
+		p.unneeded[key] = earlier(p.unneeded[key], time.Now().Add(scrubPause))
 	}
 	if why != "" {
 		return s.wait(cmp.Or(r.inspection.failure(), why))
@@ -345,7 +349,7 @@ func withDeletedBytes(ctx context.Context, from source, keys []string, state *st
 	for _, key := range keys {
 		id, ok := coldobject.ParseKey(key)
 		if !ok {
-			continue // not a cold object's key: the object holds metadata entries, and no stream bytes
+			continue // not a cold object's key: it holds metadata entries, and no stream bytes
 		}
 		index, err := from.index(objstore.ReadOnce(ctx), id.In(from.group), 0)
 		switch {

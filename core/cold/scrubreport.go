@@ -15,13 +15,17 @@ type ScrubReport struct {
 	Done    bool
 	Waiting string // the reason for waiting, while not Done
 
-	Forked  Sample   // deleted or trimmed streams whose bytes are kept for their forks
-	Expired Sample   // expired streams whose bytes are kept until their grace period ends
-	Digests Sample   // streams whose SHA-256 state keeps trimmed bytes, which some member's release cannot remove
-	Damaged Sample   // keys of objects that cannot be read, and so cannot be rewritten without the deleted bytes
+	Forked  Sample // deleted or trimmed streams whose bytes are kept for their forks
+	Expired Sample // expired streams whose bytes are kept until their grace period ends
+	// Digests lists the streams whose SHA-256 state keeps trimmed bytes, which some member's release cannot remove.
+	Digests Sample
+	// Damaged lists the keys of objects that cannot be read, and so cannot be rewritten without the deleted bytes.
+	Damaged Sample
 	Backups []string // names of the backups that keep objects with deleted bytes
-	Shared  int      // references to this group's objects by groups split from it; they block deletion
-	Held    bool     // the group keeps objects, because others are missing or damaged; Damaged is not empty then
+	// Shared counts the references to this group's objects by groups split from it; they block deletion.
+	Shared int
+	// Held means that the group keeps objects, because others are missing or damaged; Damaged is not empty then.
+	Held bool
 
 	ticket uint64
 }

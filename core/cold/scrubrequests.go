@@ -20,8 +20,9 @@ type scrubRequests struct {
 	missed  outage
 	reports map[uint32]ScrubReport
 
-	accepting bool      // the newest request is from ScrubAcceptingLoss
-	polled    time.Time // when the newest request was made or last polled; earlier ones also extend until
+	accepting bool // the newest request is from ScrubAcceptingLoss
+	// polled is when the newest request was made or last polled. The until field, in contrast, is also extended by earlier requests.
+	polled time.Time
 }
 
 // Scrub requests the removal of all deleted bytes from the objects of the groups that this node leads, without the

@@ -62,7 +62,8 @@ func (r *replica) settle(ctx context.Context) {
 		r.commitFailed(err)
 		return
 	}
-	r.backoff.unsettled = r.backoff.unknown != unknown // the failures stay counted, so that a job that keeps failing pauses longer
+	// The failures stay counted, so that a job that keeps failing pauses longer.
+	r.backoff.unsettled = r.backoff.unknown != unknown
 }
 
 // nextToSettle returns the group that has waited longest for replica.settle, or nil. A group waits for the commits of

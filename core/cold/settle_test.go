@@ -35,7 +35,8 @@ func TestALateFlushLeavesTheRootIntact(t *testing.T) {
 		w.awaitStall(t)
 		w.append("v1/a", []byte("second"))
 		w.awaitCheckpoint(t, 2*testInterval)
-		w.create("v1/b", string(record(1, 10_000))) // this flush takes along what is unflushed of v1/a
+		// This flush includes the unflushed bytes of v1/a.
+		w.create("v1/b", string(record(1, 10_000)))
 		for i := range 10 {
 			pass(testInterval)
 			w.create(stream.Name(fmt.Sprint("v1/other", i)), "")

@@ -40,16 +40,18 @@ type sweeper struct {
 	puts    *storeBackoff
 	deletes storeBackoff
 	scanAt  time.Time // time of the next scan for orphans
-	turn    int       // round-robin counter, so that after a failure the next sweep begins with the next group
+	// turn is a round-robin counter, so that after a failure the next sweep begins with the next group.
+	turn int
 }
 
 // sweepState is the sweeper's state for one group.
 type sweepState struct {
 	retired *retired
-	scanned bool                 // this leader has scanned for orphans
-	scans   int                  // number of scans by this leader
-	fenced  uint64               // object number committed by the last call of replica.fence
-	moved   map[uint64]time.Time // without a manifest: earliest deletion time of objects that compaction has emptied
+	scanned bool   // this leader has scanned for orphans
+	scans   int    // number of scans by this leader
+	fenced  uint64 // object number committed by the last call of replica.fence
+	// moved holds the earliest deletion time of each object that compaction has emptied. It is used only without a manifest.
+	moved map[uint64]time.Time
 }
 
 // retired is a batch of garbage that has been selected for deletion. Reads that began before the selection may still
@@ -163,13 +165,14 @@ func (s *sweeper) collect(ctx context.Context, r *replica) bool {
 	if !r.knowsDamage(ctx, time.Now()) {
 		return false
 	}
-	var rest *retired // for the next turn
+	var rest *retired // what is left for the next turn
 	var kept []string
 	for i, key := range r.sweep.retired.keys {
 		if s.protects(ctx, r, key) {
 			kept = append(kept, key)
 		} else if id, ok := coldobject.ParseKey(key); ok && id.Group != r.ID() {
-			continue // another group owns the object; s.forget only drops this group's reference to it
+			// Another group owns the object; s.forget only drops this group's reference to it.
+			continue
 		} else if s.remove(ctx, r, key) {
 			s.count.Deleted.Add(1)
 		} else {
@@ -312,7 +315,8 @@ func (s *sweeper) orphans(ctx context.Context, r *replica) (keys []string, err e
 					invariants.Mark("cold: a scan finds an orphan")
 					keys = append(keys, object.Key)
 				}
-				if time.Since(flushed) >= turnTime { // appends must not fill memory during the hundred pages of a large group
+				if time.Since(flushed) >= turnTime {
+					// Appends must not fill memory during the hundred pages of a large group.
 					r.jobs.locked(func() { s.reclaim(ctx) })
 					flushed = time.Now()
 				}

@@ -67,7 +67,8 @@ func TestDeletingHelpsAFullDisk(t *testing.T) {
 		fill(g, 1, 290_000)
 		defer n.run(t)()
 		synctest.Wait()
-		n.disk.SetFree(faultfs.PageSize) // for the name of an object, beside the pages of the deleted one
+		// Leave space for an object's name, in addition to the pages of the deleted object.
+		n.disk.SetFree(faultfs.PageSize)
 		for i := range 250 {
 			g.append("v1/other", record(i, 1000))
 		}

@@ -27,7 +27,7 @@ type metered struct {
 	objstore.Conditional
 	tables, documents, gets atomic.Int64
 	failEvery               int64         // Get; 0 for never
-	delay                   time.Duration // of a Get
+	delay                   time.Duration // latency of each Get
 	listed                  func()        // may be nil
 }
 
@@ -124,7 +124,8 @@ func TestSeedsOfCachedTables(t *testing.T) {
 			noError(t, err)
 			maps.Copy(everNeeded, needed)
 			candidates := slices.Sorted(maps.Keys(everNeeded))
-			candidates = candidates[random.IntN(2)*random.IntN(len(candidates)):] // older tables may name none of them
+			// Older tables may name none of the candidates.
+			candidates = candidates[random.IntN(2)*random.IntN(len(candidates)):]
 			if random.IntN(3) == 0 {
 				continue
 			}
@@ -255,7 +256,8 @@ func TestGateSkipsOnlyTheRootsOfSiblings(t *testing.T) {
 			other = 3
 		}
 		switch variant {
-		case "child with a sibling's share": // as a restore can leave it, which also forgets the parent
+		case "child with a sibling's share":
+			// A restore can leave this state, and also forgets the parent.
 			edit(3, func(r *manifest.Root) { r.Share = w.root(t, 2).Share })
 			edit(1, func(r *manifest.Root) { r.State = w.root(t, 2).State })
 		case "sibling that lacks an object":

@@ -127,11 +127,12 @@ func (cp *checkpointer) hasRottenTable(ctx context.Context, r *replica) bool {
 // can flush while they are written.
 type tableBuilder struct {
 	layout     layout
-	extents    map[stream.Name][]stream.Extent // of the cut's unflushed bytes
+	extents    map[stream.Name][]stream.Extent // extents of the cut's unflushed bytes
 	endStoring func()                          // releases replica.storing
-	first      uint64                          // the object for the first part; 0 unless the table is detached
-	writer     manifest.TableWriter
-	table      manifest.Table
+	// first is the object for the first part; 0 unless the table is detached.
+	first  uint64
+	writer manifest.TableWriter
+	table  manifest.Table
 }
 
 // addBytes packs a cut's unflushed bytes into objects. The last ones may not be uploaded yet when it returns.

@@ -41,7 +41,8 @@ func TestCheckpointsAndBackupsGoOnUnderLoad(t *testing.T) {
 		gap     time.Duration
 	}{
 		{"three objects a second", 3000, false, testInterval + 5*time.Second},
-		{"overload", 8000, true, testInterval + 15*time.Second}, // 13 s upload all that memory holds
+		// Uploading all that memory holds takes 13 s.
+		{"overload", 8000, true, testInterval + 15*time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

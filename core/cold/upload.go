@@ -19,9 +19,10 @@ import (
 
 // uploader builds cold objects, puts them into the object store and commits their locations.
 type uploader struct {
-	store       objstore.Store
-	claim       *atomic.Pointer[claim] // nil without a manifest; Load returns nil until the store is verified (see putsBlocked)
-	objectBytes int64                  // target payload of an object
+	store objstore.Store
+	// claim is nil without a manifest; Load returns nil until the store is verified (see putsBlocked).
+	claim       *atomic.Pointer[claim]
+	objectBytes int64 // target payload of an object
 	compress    func(group uint32) bool
 	maxBytes    func(group uint32) int // see Options.CompactedBytes
 	memory      *semaphore.Weighted    // see share

@@ -161,7 +161,8 @@ func TestAGroupWhoseUploadsAreDeniedDoesNotStopTheOthers(t *testing.T) {
 				w.flusher.Claimed(guarded, testStore)
 				sick.do(stream.Command{Op: stream.OpCreate, Name: "v1/b", Data: record(1, 250_000), Expiry: stream.Forever()})
 				w.flusher.Add(sick)
-				w.load("v1/a", 10, 3*time.Minute) // the first failures may open the breaker, which pauses all groups
+				// The first failures may open the breaker, which pauses all groups.
+				w.load("v1/a", 10, 3*time.Minute)
 				if refused, gap := w.load("v1/a", 1000, 2*time.Minute); refused > 0 || gap > testInterval+2*time.Second {
 					t.Errorf("%d appends are refused, and no checkpoint is written for %v", refused, gap)
 				}

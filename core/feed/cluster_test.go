@@ -36,11 +36,11 @@ type world struct {
 	logs    [][]stream.Event // by group
 	leaders []int            // by group
 	nodes   [3]*modelNode
-	splitAt time.Time // of the newest split
+	splitAt time.Time // time of the newest split
 	faults  float64   // the chance that a hint or a call goes wrong
 	noBus   bool
 	calls   int
-	bytes   int // of requests and answers
+	bytes   int // total size of requests and answers
 }
 
 type modelNode struct {

@@ -30,14 +30,14 @@ import (
 
 // Cluster connects a feed to the other nodes. All fields are required.
 type Cluster struct {
-	Self    string          // this node or edge
+	Self    string          // id of this node or edge
 	Nodes   func() []string // all nodes, including this one
 	Groups  func() []uint32 // the groups that can have streams
 	Leaders store.Reader    // reads linearizably
 	Bus     Bus
 
 	Has    func(stream.Name) bool // reports whether this process has a replica of the stream
-	HasAll func() bool            // the same, for all streams
+	HasAll func() bool            // reports whether this process has replicas of all streams
 
 	// Sync calls the handler that Serve returned on a node, which may be this one. It should
 	// fail at once if the node is down.

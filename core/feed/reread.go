@@ -13,11 +13,13 @@ import (
 )
 
 const (
-	maxReads    = 1024      // in progress
-	maxReadData = 256 << 10 // that a read passes to the readers; beyond it, each of them reads the stream
+	maxReads = 1024 // limit on reads in progress
+	// maxReadData is the most bytes that a read passes to the readers. Beyond it, each of them reads the stream.
+	maxReadData = 256 << 10
 	readTimeout = 5 * time.Second
-	rereadEvery = time.Second            // after a failure, and while the feed is not current
-	newPause    = 100 * time.Millisecond // between two syncs for new watches
+	// rereadEvery is the interval between reads after a failure, and while the feed is not current.
+	rereadEvery = time.Second
+	newPause    = 100 * time.Millisecond // pause between two syncs for new watches
 )
 
 // rereader is how live readers recover from missed events. It reads a watched stream from its leader,
@@ -30,8 +32,9 @@ type rereader struct {
 	added   *dirty.Set[stream.Name] // watched, but the nodes may not know yet
 	gap     chan struct{}
 
-	mu      sync.Mutex
-	reading map[stream.Name]bool // reads in progress; true if one must be repeated because it may have begun too early
+	mu sync.Mutex
+	// reading holds the reads in progress; true if one must be repeated because it may have begun too early.
+	reading map[stream.Name]bool
 }
 
 // run reads until ctx ends.

@@ -20,12 +20,12 @@ type leader struct {
 	mu     sync.Mutex
 	id     uint64
 	data   string
-	first  uint64 // what lies before is not retained
+	first  uint64 // first retained position
 	closed bool
 	stale  uint64 // if not 0, the tail of a replica without a leader, which answers reads
 	err    error
-	asked  int // for data
-	looks  int // where the stream ends
+	asked  int // number of requests for data
+	looks  int // number of requests for the stream's tail
 }
 
 // Head implements store.Reader.

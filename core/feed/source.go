@@ -10,18 +10,20 @@ import (
 
 // Limits of a source.
 const (
-	maxSessions       = 1024
-	maxKeys           = 1 << 19 // of all sessions; a session that exceeds it follows everything
-	maxSessionChanges = 1 << 15 // that wait in one session; a session that exceeds it is closed
-	maxChanges        = 1 << 18 // the same, for all sessions together
+	maxSessions = 1024
+	// maxKeys limits the keys of all sessions together. A session that exceeds it follows everything.
+	maxKeys           = 1 << 19
+	maxSessionChanges = 1 << 15 // limit on a session's pending changes; beyond it, it is closed
+	maxChanges        = 1 << 18 // limit on the pending changes of all sessions together
 	sessionTimeout    = 10 * time.Second
 )
 
 // Replica is how far one of this node's replicas has applied its group's log. The numbers are log indexes.
 type Replica struct {
-	Group    uint32
-	Leads    bool
-	Restored uint64 // of the last Raft snapshot that replaced the state: entries up to it were not published
+	Group uint32
+	Leads bool
+	// Restored is the index of the last Raft snapshot that replaced the state: entries up to it were not published.
+	Restored uint64
 	Begun    uint64 // no later entry has been published
 	Applied  uint64 // all entries up to it have been published
 }
@@ -34,7 +36,7 @@ type source struct {
 	mu       sync.Mutex
 	sessions map[string]*session // by process
 	table    table[*session]
-	changes  int // in all sessions
+	changes  int // number of changes in all sessions
 }
 
 type session struct {
@@ -44,7 +46,7 @@ type session struct {
 	keys    map[Key]struct{}
 	begun   map[uint32]uint64 // by group: all later entries are recorded
 	changes map[changeKey]stream.Event
-	nudged  bool // since the last answer
+	nudged  bool // a nudge was sent since the last answer
 }
 
 // changeKey keeps a deletion apart from the creation that follows it, for those who follow Deletions. The same goes

@@ -18,7 +18,7 @@ type topic struct {
 
 	mu        sync.Mutex
 	version   uint64    // counts changes
-	at        time.Time // of the newest change
+	at        time.Time // time of the newest change
 	resynced  uint64    // version of the last resync, before which events may be missing
 	last      last
 	window    []*Entry // adjacent, oldest first

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	syncEvery   = 250 * time.Millisecond // between two syncs with a node
-	nudgePause  = 25 * time.Millisecond  // the same after a nudge, so that changes share a sync
+	syncEvery   = 250 * time.Millisecond // interval between two syncs with a node
+	nudgePause  = 25 * time.Millisecond  // interval after a nudge, so that changes share a sync
 	syncTimeout = time.Second
 	// maxLag is how old the last sync with the leader of any group may be while the feed is current.
 	maxLag = time.Second
@@ -25,8 +25,8 @@ const (
 // tracker syncs with every node while this process follows something and lacks a replica of some
 // group. It knows for each group up to which log index nothing was missed, and so detects gaps.
 type tracker struct {
-	changed func([]stream.Event) // is called without mu
-	gap     func()               // is called with mu
+	changed func([]stream.Event) // called without mu held
+	gap     func()               // called with mu held
 
 	kick  chan struct{}             // makes run call plan at once
 	until atomic.Pointer[time.Time] // how long the feed is current without another answer
@@ -36,7 +36,7 @@ type tracker struct {
 	version    uint64           // counts changes of wanted
 	planned    uint64           // the version of wanted that peers reflects
 	peers      map[string]*peer // empty while there is nothing to sync
-	groups     []uint32         // that have streams
+	groups     []uint32         // groups that have streams
 	known      map[uint32]progress
 	progressed chan struct{} // closed when planned or a peer's synced has grown
 }
@@ -245,7 +245,8 @@ func (t *tracker) sync(ctx context.Context, c *Cluster, p *peer) {
 		r, version = t.request(p, true)
 		a, err = call(ctx, c, p.id, &r)
 	}
-	ok := err == nil && a.known && a.partial == p.partial // another release may have started between the two calls
+	// Another release may have started between the two calls.
+	ok := err == nil && a.known && a.partial == p.partial
 	p.session = 0
 	if ok {
 		p.session = r.session
@@ -314,7 +315,8 @@ func (t *tracker) advance(from *peer, spans []span) {
 		// A log goes back when all replicas of a group that is kept in memory restart. That shows in the
 		// session's first span of the group, which comes only after an election.
 		if !known || s.After > g.through || !from.led[s.Group] && s.Through < g.through {
-			gap, g.through = true, s.Through // not s.After: a read need not show an entry that is being applied
+			// Do not use s.After: a read need not show an entry that is being applied.
+			gap, g.through = true, s.Through
 		}
 		t.known[s.Group], from.led[s.Group] = progress{max(g.through, s.Through), from.at}, true
 	}

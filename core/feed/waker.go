@@ -48,7 +48,7 @@ func (k *waker) run(w *wakeBatch) {
 // wakeBatch is a list of sleepers to wake. The goroutines that share it yield regularly, because 10,000 readers take 100 ms of CPU time.
 type wakeBatch struct {
 	all  []*Watch
-	next atomic.Int64 // in all
+	next atomic.Int64 // next index into all
 }
 
 func (w *wakeBatch) run() {

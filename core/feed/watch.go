@@ -24,7 +24,7 @@ type Watch struct {
 	// Set by the last Sleep, and guarded by topic.mu. The watch sleeps while its wakeRound equals the topic's.
 	sleeper   Sleeper
 	wakeRound uint64
-	index     int // in topic.sleepers
+	index     int // index in topic.sleepers
 }
 
 // Mark must be called before the stream is read, so that the read includes all events published so far. So does any other reader's

@@ -37,7 +37,7 @@ type span struct {
 
 // header begins both messages.
 type header struct {
-	Session       uint64 // in an answer, the features of the node
+	Session       uint64 // session id; in an answer, the features of the node
 	Flag          bool   // open, or known
 	First, Second uint32 // the lengths of the two lists
 }

@@ -79,7 +79,7 @@ type admission struct {
 	group    *replica.Group
 	leads    bool // the commands go to the local replica
 	admitted []*group.Proposal
-	bytes    int64 // of their data
+	bytes    int64 // total size of the admitted commands' data
 }
 
 func (in *admission) admit(p *group.Proposal) bool {

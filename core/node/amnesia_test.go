@@ -10,7 +10,7 @@ import (
 // still counts it as a voter, and lacks what the group has committed since: the two of them elect nobody.
 func TestAForgetfulReplicaElectsNobody(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
-		const group = 0 // on a, b and c
+		const group = 0 // has replicas on a, b and c
 		a, b, c, d := m.peers[0], m.peers[1], m.peers[2], m.peers[3]
 		name := inGroup(a.Node, group, "s")
 		mustCreate(t, a.Node, creation(name, octets))

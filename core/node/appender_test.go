@@ -98,7 +98,8 @@ func onEachRoute(t *testing.T, fault error, test func(t *testing.T, through, lea
 
 func TestAPipelineSharesOneLogEntry(t *testing.T) {
 	onEachRoute(t, nil, func(t *testing.T, through, leader *Node, name stream.Name) {
-		mustAppend(t, through, addition(name, "text/plain", []byte(">"))) // the stream is in the cache now
+		// This puts the stream in the cache.
+		mustAppend(t, through, addition(name, "text/plain", []byte(">")))
 		applied := func() uint64 { synctest.Wait(); return leader.group(name).Raft.Applied() }
 		before, appends := applied(), pipelined(t, name, "", "a refused b c d")
 		appends[1].Command.ContentType = "text/html"

@@ -22,13 +22,13 @@ type behind struct {
 	step   int // the power goes after so many operations
 	rng    *rand.Rand
 	shared *faultfs.FS   // the disk of the object store
-	disks  []*faultfs.FS // of an image
+	disks  []*faultfs.FS // disks of an image
 
 	want [2]string
 
 	mu    sync.Mutex
-	ops   []string    // of the victim, from the first byte on
-	last  [2]standing // what it stands by
+	ops   []string    // the victim's operations, from the first byte on
+	last  [2]standing // the victim's latest standing in each group
 	crash *faultfs.FS // what the power cut left
 	cut   func()      // tells those who wait for the victim
 }
@@ -146,7 +146,7 @@ func (b *behind) agree() {
 
 // standing is what a node has said of a group on which others rely.
 type standing struct {
-	term, voted       uint64 // its current one, and that of its last vote
+	term, voted       uint64 // the current term, and the term of the last vote
 	vote              string
 	last, snapshotted uint64 // indexes
 }

@@ -14,12 +14,14 @@ type Budgets struct {
 	// Ceiling is the most that the node can hold of what it cannot refuse: its journal, snapshots and committed
 	// entries. Beyond that it fails with a *MemoryError. 0: no limit, and Replay and Reads have no effect.
 	Ceiling int64
-	Replay  int64 // hot bytes above which groups take turns to replay their logs; see raftgroup.Memory
-	Reads   int64 // see raftgroup.MemoryOptions
+	// Replay is the number of hot bytes above which groups take turns to replay their logs; see raftgroup.Memory.
+	Replay int64
+	Reads  int64 // see raftgroup.MemoryOptions
 
-	Streams      int64 // entries in memory at which writes are refused, unless other options ask for more
-	LargeEntries int64 // the same, for their stream.Excess
-	Indexes      int64 // each of the caches for the stream index and for the indexes of objects
+	// Streams is the number of entries in memory at which writes are refused, unless other options ask for more.
+	Streams      int64
+	LargeEntries int64 // like Streams, but limits the entries' stream.Excess
+	Indexes      int64 // size of each of two caches: for the stream index and for object indexes
 	Object       int64 // an object that compaction writes
 	Fold         int64 // a fold that this node computes
 	Logs         int64 // the Raft logs, while a leader keeps them for a follower
@@ -95,7 +97,8 @@ func (c ceiling) fitsState(bytes, state int64) error {
 	for _, id := range groups {
 		stored += sizeOfFiles(c.o.FS, datadir.GroupPath(c.o.Dir, id))
 	}
-	growth := 1 + (stateGrowth-1)*float64(state)/float64(need) // extrapolate from what has been loaded
+	// Extrapolate from what has been loaded.
+	growth := 1 + (stateGrowth-1)*float64(state)/float64(need)
 	return &MemoryError{Enough: max(need, int64(growth*float64(stored))) + 2*largestEntry}
 }
 

@@ -48,7 +48,7 @@ func TestADirectoryWithTooMuchStateSaysWhatItNeeds(t *testing.T) {
 
 					o.Budgets, o.OnFatal = Budgets{Ceiling: ceiling, Replay: ceiling, Reads: 1}, nil
 					n, err := Open(t.Context(), o)
-					if err == nil { // which is right if the state has moved to the index
+					if err == nil { // success is correct if the state has moved to the index
 						defer closeNode(t, n)
 						if state := n.Stats().State; state > ceiling {
 							t.Fatalf("the node has opened with %d bytes of state", state)

@@ -223,7 +223,8 @@ func TestACatchUpEndsWithItsBytes(t *testing.T) {
 		t.Run(change, func(t *testing.T) {
 			duringCatchUps(t, stream.Forever(), func(t *testing.T, writer *Node, p *pager, want []byte) {
 				test.do(t, writer, p.name)
-				if g := p.node.group(p.name); g.Remote == nil { // a replica ends it as soon as it knows
+				// A replica ends the catch-up as soon as it knows of the change.
+				if g := p.node.group(p.name); g.Remote == nil {
 					if err := g.Confirm(t.Context()); err != nil {
 						t.Fatal(err)
 					}

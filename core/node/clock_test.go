@@ -33,7 +33,8 @@ func (j *logRecorder) Write(line []byte) (int, error) {
 func (j *logRecorder) wantLogged(t *testing.T, n *Node, jumps uint64, want ...string) {
 	t.Helper()
 	time.Sleep(5 * time.Minute)
-	synctest.Wait() // a checkpoint is due at this instant, and must not be stamped by the next clock
+	// A checkpoint is due at this instant, and must not be stamped by the next clock.
+	synctest.Wait()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	lines := strings.Split(strings.TrimSpace(j.text.String()), "\n")

@@ -33,7 +33,7 @@ type trio struct {
 	calls   *forwardtest.Calls
 	objects *dirstore.Store
 	peers   []*peer
-	groups  int            // those of small when 0
+	groups  int            // number of groups; 0 means as many as in small
 	place   placement      // everywhere when nil
 	tune    func(*Options) // nil, or changes each node's options
 }
@@ -49,7 +49,7 @@ type peer struct {
 	disk *faultfs.FS
 	skew atomic.Int64 // nanoseconds; a running node reads it
 	*Node
-	answers   atomic.Pointer[Node] // the same, for other nodes
+	answers   atomic.Pointer[Node] // the Node, as other nodes reach it
 	elections *election.Elections
 	stopped   func() // ends the elections
 }

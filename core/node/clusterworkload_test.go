@@ -21,7 +21,8 @@ type clusterWorkload struct {
 	workload *clients.Workload
 	cluster  *trio
 	rng      *rand.Rand
-	metadata map[string]string // the shared clients write it only through subscriptions, which a node does not serve
+	// metadata is written by the shared clients only through subscriptions, which a node does not serve.
+	metadata map[string]string
 }
 
 func (c *trio) newWorkload(seed uint64) *clusterWorkload {

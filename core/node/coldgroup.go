@@ -32,9 +32,9 @@ type coldGroup struct {
 	damage    cold.DamageReader
 	ended     heartbeat.Endings
 	urgent    atomic.Bool               // a checkpoint is needed soon
-	lastTerm  atomic.Uint64             // the last term in which this process was elected; 0 if none
+	lastTerm  atomic.Uint64             // last term in which this process was elected; 0 if none
 	saved     atomic.Uint64             // the log index of the indexer's last snapshot
-	announced atomic.Uint64             // the last object number for which Cluster.Flushed was called
+	announced atomic.Uint64             // last object number for which Cluster.Flushed was called
 	flushed   atomic.Pointer[time.Time] // when this node last committed an object
 
 	cutMetadata atomic.Uint64 // the version of the metadata in the last cut
@@ -191,7 +191,8 @@ func (c *coldGroup) Sweep(ctx context.Context, objects []uint64) error {
 	var owner uint32
 	c.g.View(func(m *stream.Machine) { shared, owner = m.ForeignObjects(objects) })
 	if len(shared) > 0 {
-		if c.store.groups.Leader(owner) == "" { // the proposal would wait for one, and with it the flushes of all groups
+		if c.store.groups.Leader(owner) == "" {
+			// The proposal would wait for a leader, and block the flushes of all groups.
 			return fmt.Errorf("return objects to group %d: %w", owner, group.ErrNoLeader)
 		}
 		back := &stream.Command{Op: stream.OpReturn, Group: c.g.ID, Objects: shared}

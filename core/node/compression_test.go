@@ -91,7 +91,7 @@ func TestAClusterCompressesOnlyWhatAllCanRead(t *testing.T) {
 	for name, row := range map[string]struct {
 		mode           Compression
 		featureVersion uint64
-		created        bool // by this release
+		created        bool // created by this release
 	}{
 		"an earlier member":  {CompressOn, 1, true},
 		"an earlier cluster": {CompressAuto, 2, false},

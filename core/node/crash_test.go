@@ -20,7 +20,7 @@ type life struct {
 
 	crashAt  int // counted in operations on the disk
 	seen     int
-	disk     *faultfs.FS // as the power cut left it
+	disk     *faultfs.FS // the disk as the power cut left it
 	certain  int         // steps that were acknowledged before
 	possible int         // steps that had begun
 }

@@ -153,12 +153,12 @@ const (
 // clockWatch logs each jump of the wall clock, and its skew against other nodes, once. Expiry still uses the uncorrected clock.
 type clockWatch struct {
 	log   *slog.Logger
-	began time.Time // on the monotonic clock
+	began time.Time // start time on the monotonic clock
 	jumps atomic.Uint64
 
 	checked bool
 	lead    time.Duration   // wall time minus the monotonic time since began
-	behind  bool            // it was behind the newest change at the last check
+	behind  bool            // the clock was behind the newest change at the last check
 	skewed  map[string]bool // the nodes whose clocks differed at the last check
 }
 

@@ -17,7 +17,7 @@ import (
 // which leaves all that was written, or the power fails, which leaves a random share.
 type cut struct {
 	step int    // counted from 1
-	seed uint64 // of a power cut; 0 for a kill
+	seed uint64 // seed of a power cut; 0 for a kill
 	gone func() // called first, or nil
 
 	turn      chan struct{} // taken by the operation that is looked at

@@ -179,7 +179,8 @@ func TestKeepDaysKeepsOldRows(t *testing.T) {
 		compacting(t, n)
 		configure(t, n, `{"keep_days":1}`)
 		fillTable(t, n, creation(table, jsonType))
-		mustAppend(t, n, addition(table, jsonType, []byte(rows(0, 10, 10)))) // too few for a fold of their own
+		// These rows are too few for a fold of their own.
+		mustAppend(t, n, addition(table, jsonType, []byte(rows(0, 10, 10))))
 		time.Sleep(28 * time.Hour)
 		if info := wantStart(t, n, table, rows(10, 100, 9)+rows(0, 10, 10)); info.First != info.Tail {
 			t.Errorf("%d bytes are retained", info.Tail-info.First)

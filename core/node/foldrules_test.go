@@ -268,7 +268,8 @@ func TestFoldsOfForksNeedRoom(t *testing.T) {
 		withLossyNode(t, asItIs, func(n *lossyNode) {
 			t, size := n.t, len(rows(0, 100, 9))
 			history := fillTable(t, n.Node, creation(table, jsonType))
-			if err := publish(t.Context(), n.Node, table, 0, ""); err != nil { // which keeps retention from the source
+			// The snapshot keeps retention from trimming the source.
+			if err := publish(t.Context(), n.Node, table, 0, ""); err != nil {
 				t.Fatal(err)
 			}
 			for i := range 10 {

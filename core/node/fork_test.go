@@ -293,7 +293,8 @@ func (e obstructed) Propose(ctx context.Context, c *stream.Command) (stream.Resu
 	switch {
 	case c.Op == stream.OpCreate && c.Fork != nil && e.attempts.Add(1) == forkTries:
 		return stream.Result{Err: stream.ErrNoBucket}, nil
-	case c.Op == stream.OpRetain && e.attempts.Load() < 3*forkTries: // so that unlimited retries fail the test, and do not hang it
+	case c.Op == stream.OpRetain && e.attempts.Load() < 3*forkTries:
+		// The bound makes unlimited retries fail the test instead of hanging it.
 		return stream.Result{Err: stream.ErrTrimmed}, nil
 	}
 	return e.Engine.Propose(ctx, c)

@@ -168,7 +168,7 @@ func offset(n *Node, name stream.Name, position uint64) (o stream.Offset) {
 	if errors.Is(err, stream.ErrMoved) {
 		info, _ = n.Head(context.Background(), name)
 	}
-	return info.At(position) // of a missing one any offset will do
+	return info.At(position) // any offset will do for a missing stream
 }
 
 // readAll reads a stream page by page and checks what the pages say.

@@ -32,7 +32,7 @@ import (
 type Host struct {
 	o         *Options
 	directory *datadir.Directory
-	id        datadir.NodeIdentity // as it was before this start
+	id        datadir.NodeIdentity // the identity as it was before this start
 	groups    *replica.Set
 	slots     *routing.Table
 	journal   *journals
@@ -45,10 +45,12 @@ type Host struct {
 	workers   *sync.WaitGroup
 	counts    *ClusterStats
 	memory    *raftgroup.Memory // may be nil
-	ticker    *group.Ticker     // nil on a standalone node, which has no traffic between servers to save
+	// ticker is nil on a standalone node, which has no traffic between servers to save.
+	ticker *group.Ticker
 
-	changing  keyed.Mutex[uint32] // held while a group's replica opens or is dropped
-	undeleted sync.Map            // by group: a dropped replica whose snapshot may remain, so that its tables do, too
+	changing keyed.Mutex[uint32] // held while a group's replica opens or is dropped
+	// undeleted holds, by group, each dropped replica whose snapshot may remain, so that its tables remain too.
+	undeleted sync.Map
 }
 
 // opening is a replica that is not in the set yet.
@@ -83,12 +85,14 @@ func (h *Host) start(ctx context.Context) error {
 		return err
 	}
 	if h.o.Engine.Durable() && !slices.ContainsFunc(all, func(r *opening) bool { return raftgroup.NamesTables(r.raft.Logs, r.raft.Snapshots) }) {
-		if err := h.indexer.tables.Clean(); err != nil { // of earlier starts, which read the same portable snapshots
+		// Remove the tables of earlier starts, which read the same portable snapshots.
+		if err := h.indexer.tables.Clean(); err != nil {
 			return fmt.Errorf("stream index: %w", err)
 		}
 	}
 	var done atomic.Int32
-	loading := quota.NewQueue(h.o.Budgets.Reads) // a snapshot's bytes count as hot only once all of it is loaded
+	// A snapshot's bytes count as hot only once all of it is loaded.
+	loading := quota.NewQueue(h.o.Budgets.Reads)
 	for _, r := range all {
 		opened.Go(func() error {
 			if r.g.Snapshots != nil {
@@ -103,7 +107,8 @@ func (h *Host) start(ctx context.Context) error {
 		})
 	}
 	err = opened.Wait()
-	h.register(slices.DeleteFunc(all, func(r *opening) bool { return r.g.Engine == nil })...) // also after an error, to close them
+	// Register the replicas even after an error, so that they get closed.
+	h.register(slices.DeleteFunc(all, func(r *opening) bool { return r.g.Engine == nil })...)
 	if h.journal.logs != nil {
 		for _, id := range h.journal.logs.Groups() {
 			if h.groups.Get(id) == nil {

@@ -344,7 +344,8 @@ func TestASpillThatEndsDuringARepairDoesNotFailIt(t *testing.T) {
 		for _, id := range older {
 			_ = n.indexer.tables.Open(id, 0).Fail(errors.New("damage"))
 		}
-		_ = n.indexer.proposeNoop(t.Context(), n.groups.All()[0]) // the indexer may be waiting to spill
+		// The indexer may be waiting to spill.
+		_ = n.indexer.proposeNoop(t.Context(), n.groups.All()[0])
 		settled()
 		if repairs := n.Stats().Repairs; !ended || repairs != 1 {
 			t.Fatalf("%d repairs; the spill has ended: %v", repairs, ended)
@@ -466,7 +467,7 @@ func TestAStartThatCannotRepairChangesNothing(t *testing.T) {
 			settled()
 			closeNode(t, n)
 		}
-		damageIndex(t, disk) // which flips the bits back
+		damageIndex(t, disk) // this flips the bits back
 		n = open(t, small(t, disk, RaftWAL))
 		defer closeNode(t, n)
 		for i := range idleStreams {

@@ -56,15 +56,17 @@ type indexer struct {
 	tables *index.Store // nil unless the engine is RaftWAL, and so is cache
 	cache  *group.Cache
 
-	free       func() (int64, error) // of the disk
+	free       func() (int64, error) // returns the free disk space
 	lowOnSpace func() bool
 	reclaimer  reclaimer
-	maxSaved   int64       // of unflushed bytes in all snapshots; 0: no limit
-	spilled    sync.Map    // of int64, by group: the stream.Excess that shrinkCache has freed since the last save
-	tasks      *indexTasks // of run
+	maxSaved   int64 // limit on the unflushed bytes in all snapshots; 0 means none
+	// spilled holds, by group, the stream.Excess (an int64) that shrinkCache has freed since the last save.
+	spilled sync.Map
+	tasks   *indexTasks // failing tasks of the run goroutine
 
-	spilling      iolock.Mutex  // held during a spill, and while a merge begins or ends
-	maxSpillMerge int64         // bytes of tables that a spill may merge. As many as the cache has, so that it ends before that overflows
+	spilling iolock.Mutex // held during a spill, and while a merge begins or ends
+	// maxSpillMerge is how many bytes of tables a spill may merge. It equals the cache size, so that the spill ends before the cache overflows.
+	maxSpillMerge int64
 	beingMerged   stream.Table  // see stream.SpillOptions.Leave; guarded by spilling
 	merging       chan struct{} // see takeTurn
 	mergesDue     chan struct{} // wakes runMerges

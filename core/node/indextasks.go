@@ -20,7 +20,7 @@ type indexTask struct {
 type indexTasks struct {
 	log     *slog.Logger
 	failing map[indexTask]*backoff.Cooldown
-	began   time.Time // of the round
+	began   time.Time // start of the round
 }
 
 func newIndexTasks(log *slog.Logger) *indexTasks {

@@ -37,17 +37,18 @@ type journals struct {
 	changed func() // called after each attempt to create a segment; must not block
 
 	limit, segment int64        // Options.JournalBytes and SegmentBytes
-	maxEntries     int64        // in all logs, beyond which there is no grace
+	maxEntries     int64        // total entries in all logs beyond which there is no grace
 	maxStalled     atomic.Int64 // the limit of stalledBytes: the journal's, or less on a small disk
 	free           atomic.Int64 // bytes of the disk, when they were last known
 
 	logs       *raftlog.Set       // nil unless the engine is RaftWAL
 	compactors []*shard.Compactor // by shard
-	loads      []atomic.Int64     // by shard: the bytes that are on their way to it
+	loads      []atomic.Int64     // bytes in flight to each shard
 
 	mu            sync.Mutex
-	underPressure bool   // as of the last check
-	resumePacing  func() // undoes pacer.Hurry, which lets background work free space at full speed; nil unless underPressure
+	underPressure bool // disk pressure as of the last check
+	// resumePacing undoes pacer.Hurry, which lets background work free space at full speed. It is nil unless underPressure is set.
+	resumePacing func()
 }
 
 // open reads the journal.

@@ -70,7 +70,8 @@ func TestTheLogOfAFollowerWithoutSnapshotsIsBounded(t *testing.T) {
 			damaged, leader, name := c.peers[0], c.peers[1], numbered(0)
 			writeIdle(t, leader.Node)
 			awaitRepair(t, c, damaged, leader, name)
-			damaged.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: "data/groups", Err: syscall.EACCES}) // nor the leader's
+			// The node cannot store the leader's snapshot either.
+			damaged.disk.Inject(faultfs.Rule{Op: faultfs.OpCreate, Match: "data/groups", Err: syscall.EACCES})
 			for i := range appends {
 				mustAppend(t, leader.Node, addition(name, octets, filler(i, 8000)))
 				time.Sleep(100 * time.Millisecond)

@@ -15,7 +15,7 @@ import (
 type outages struct {
 	*trio
 	leader, away *peer
-	limit        int64 // of the journal
+	limit        int64 // size limit of the journal
 	transfers    atomic.Int32
 }
 

@@ -60,7 +60,8 @@ func TestAKeptPlanKeepsItsGroup(t *testing.T) {
 			c.move(behind, followers[0])
 			settled()
 		}
-		for _, name := range []stream.Name{stays, moves} { // and ends with a counter that starts at random
+		for _, name := range []stream.Name{stays, moves} {
+			// An object's number ends with a counter that starts at random.
 			leader, _ := c.leads(name)
 			numbers, last := &leader.store.get(leader.group(name).ID).objects, term(name)<<stream.ObjectTermShift+counterStarts*3/2
 			numbers.mu.Lock()

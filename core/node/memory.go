@@ -41,9 +41,10 @@ type memory struct {
 	short    func() bool                  // may be nil
 	object   int64                        // Budgets.Object
 
-	cache      *group.Cache // nil without an index
-	maxEntries int64        // in the cache, which grows while streams cannot be flushed or spilled
-	maxExcess  int64        // likewise, of the bytes of large entries
+	cache *group.Cache // nil without an index
+	// maxEntries limits the entries in the cache, which grows while streams cannot be flushed or spilled.
+	maxEntries int64
+	maxExcess  int64 // limit on the bytes of large entries in the cache
 }
 
 // limit returns the limit of a group. Until a new group has one, the strictest limit of hot bytes applies.

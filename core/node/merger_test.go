@@ -30,7 +30,8 @@ func TestAllGroupsSpillDuringALongRewrite(t *testing.T) {
 		settled()
 		var held atomic.Bool
 		goOn := make(chan struct{})
-		disk.Observe(func(op faultfs.Op, name string) { // the cache is empty, so the first new table is the merge's
+		disk.Observe(func(op faultfs.Op, name string) {
+			// The cache is empty, so the first new table is the merge's.
 			if op == faultfs.OpCreate && strings.HasSuffix(name, ".sst") && held.CompareAndSwap(false, true) {
 				<-goOn
 			}

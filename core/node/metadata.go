@@ -20,9 +20,11 @@ type ClusterMetadata struct {
 }
 
 const (
-	metadataWait    = 2 * time.Second        // until a replica answers that nothing has changed: it may have left the group
-	metadataTimeout = 12 * time.Second       // for the answer of another node: earlier versions wait for 10 s
-	metadataPause   = 250 * time.Millisecond // after a failure
+	// metadataWait is how long a replica waits before it answers that nothing has changed: it may have left the group.
+	metadataWait = 2 * time.Second
+	// metadataTimeout is the timeout for the answer of another node: earlier versions wait for 10 s.
+	metadataTimeout = 12 * time.Second
+	metadataPause   = 250 * time.Millisecond // pause after a failure
 )
 
 // Next waits until the entry has a later version than the given one, on a local replica or on another node. Version 0

@@ -25,11 +25,11 @@ type modelStream struct {
 	expires bool
 	hidden  bool
 	json    bool
-	next    uint64 // of the producer
+	next    uint64 // the producer's next sequence number
 	source  *modelStream
 	forks   int
 
-	first    int // that clients may read
+	first    int // first position that clients may read
 	snapshot *modelSnapshot
 }
 
@@ -151,7 +151,8 @@ func (s *modelStream) published(t *testing.T, n *Node, info *stream.Info) error 
 
 // audit compares what a stream says of its history: its records, and the digest of its own bytes.
 func (s *modelStream) audit(info *stream.Info) error {
-	if d := info.Digest; d == nil || d.From < info.Base || d.From > max(info.Base, info.First) { // a trim may restart it
+	// A trim may restart the digest.
+	if d := info.Digest; d == nil || d.From < info.Base || d.From > max(info.Base, info.First) {
 		return fmt.Errorf("digest %+v of a stream that begins at %d and is trimmed at %d", d, info.Base, info.First)
 	}
 	own := s.data[info.Digest.From:]

@@ -19,7 +19,7 @@ type powerCut struct {
 	group  uint32
 	step   int
 	rng    *rand.Rand
-	cut    func() // has the network lose the node
+	cut    func() // disconnects the node from the network
 
 	mu    sync.Mutex
 	ops   []string
@@ -90,7 +90,7 @@ func (m *moving) crashInMove(victim, step int) bool {
 	from, to := m.peers[0], m.peers[3]
 	name := inGroup(from.Node, group, "s")
 	h := m.newHistory()
-	write := h.producer(m.peers[4].Node, name) // which has no replica, and no accident
+	write := h.producer(m.peers[4].Node, name) // this node has no replica, and does not crash
 	for range 10 {
 		write(4000)
 	}

@@ -23,8 +23,9 @@ type moving struct {
 	*trio
 	running [5]atomic.Pointer[Node] // by peer, for clients
 
-	mu    sync.Mutex
-	lists [][]string // by group: the nodes that are to have it; none yet for one that has just come of a split
+	mu sync.Mutex
+	// lists holds the nodes assigned to each group. A group that was just split off has none yet.
+	lists [][]string
 }
 
 const movingGroups = 4
@@ -284,7 +285,8 @@ func TestANodeThatComesBackShowsNoDeletedStreams(t *testing.T) {
 	onMoving(t, nil, func(t *testing.T, m *moving) {
 		a, c := m.peers[0], m.peers[2]
 		name := m.writeEverywhere(a)
-		if err := c.Host().Replica(0).Compact(t.Context()); err != nil { // a start shows what a snapshot has
+		// After a restart, the node shows what its snapshot has.
+		if err := c.Host().Replica(0).Compact(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		m.stop(c)

@@ -125,7 +125,7 @@ func TestANewGroupThatHasMovedIsNotAwaited(t *testing.T) {
 // What a bucket has is counted once while a group splits.
 func TestUsageWhileAGroupSplits(t *testing.T) {
 	onMoving(t, withOneGroup, func(t *testing.T, m *moving) {
-		e := m.peers[4].Node // which asks others
+		e := m.peers[4].Node // this node has to ask the others
 		if err := e.Buckets().Create(t.Context(), "docs", namespace.Settings{}); err != nil {
 			t.Fatal(err)
 		}
@@ -229,7 +229,8 @@ func TestANewDiskDoesNotStartAChildFromItsFirstState(t *testing.T) {
 		}
 		m.await("the child", func() bool { return a.groups.Get(made) != nil })
 		first := *a.groups.Get(0).Engine.Replica().Child()
-		first.Voters = []string{a.id, c.id, e.id} // e stands for the new disk: it has neither a replica nor a release position
+		// Node e stands for the new disk: it has neither a replica nor a release position.
+		first.Voters = []string{a.id, c.id, e.id}
 		m.start(c)
 		m.await("the split", func() bool { return e.host.slots.HasSplit(0, made) })
 		if err := (splitHost{e.host}).OpenChild(t.Context(), 0, &first); err != nil || e.groups.Get(made) != nil {
@@ -333,7 +334,8 @@ func (m *moving) loseFirstState(c, d *peer) (made uint32, name stream.Name) {
 		name = stream.Name(fmt.Sprint("v1/s", i))
 	}
 	mustCreate(m.t, c.Node, creation(name, octets))
-	if err := c.groups.Get(made).Confirm(m.t.Context()); err != nil { // so that its log has the stream
+	// Make sure that c's log has the stream.
+	if err := c.groups.Get(made).Confirm(m.t.Context()); err != nil {
 		m.t.Fatal(err)
 	}
 	m.crash(c, rand.New(rand.NewPCG(1, 1)))

@@ -42,7 +42,7 @@ func (s *rerouteCounts) reset() (moved, still int) {
 func TestEveryNodeTellsOfANewLeader(t *testing.T) {
 	all := map[string]*rerouteCounts{"a": {}, "b": {}, "c": {}}
 	const moved = stream.Name("v1/a")
-	still, slots := moved, routing.NewMap(4) // of small
+	still, slots := moved, routing.NewMap(4) // as many groups as in small
 	for i := 0; slots.Group(still) == slots.Group(moved); i++ {
 		still = stream.Name(fmt.Sprint("v1/still", i))
 	}

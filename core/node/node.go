@@ -49,7 +49,8 @@ type Node struct {
 	clock     streamClock
 	groups    *replica.Set
 	plans     *forward.Plans // nil on a standalone node
-	counts    ClusterStats   // live counters that all groups share, so that they outlast a dropped replica
+	// counts holds the live counters that all groups share, so that they outlast a dropped replica.
+	counts    ClusterStats
 	journal   *journals
 	store     *objectStore
 	indexer   *indexer

@@ -34,7 +34,7 @@ type Cold struct {
 	Backups   *backup.Manager  // nil without a manifest
 	Groups    fence.Groups
 	Audit     audit.Options   // the caller adds Every, Log, Self and Own
-	AllGroups audit.Cluster   // for audit.List
+	AllGroups audit.Cluster   // argument for audit.List
 	Obstacles func() []string // see fence.Guard.Obstacles; nil without a manifest
 
 	AutomaticBackups func() int64 // see cold.FlushStats
@@ -320,7 +320,8 @@ func (s *objectStore) Lineage(ctx context.Context, group uint32) (manifest.Linea
 		if err != nil {
 			return nil, err
 		}
-		return decodeLineage(entry.Value, math.MaxUint64) // the present leader has all of its own span
+		// The present leader has all of its own span.
+		return decodeLineage(entry.Value, math.MaxUint64)
 	})
 }
 

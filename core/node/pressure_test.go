@@ -41,7 +41,7 @@ func (c *writerPool) write(t *testing.T, n *Node, name stream.Name) {
 		switch {
 		case err == nil:
 			i++
-			time.Sleep(time.Millisecond) // of virtual time, which would not pass otherwise
+			time.Sleep(time.Millisecond) // virtual time would not pass otherwise
 		case errors.Is(err, store.ErrUnavailable):
 			c.refused.Add(1)
 			time.Sleep(10 * time.Millisecond)

@@ -96,7 +96,8 @@ func TestManyProducersDoNotCauseConstantFlushes(t *testing.T) {
 			c := addition("v1/doc", octets, []byte("x"))
 			c.Producer.ID = fmt.Sprintf("%s%0200d", stream.TemporaryPrefix, i)
 			mustAppend(t, n, c)
-			n.indexer.store.flusher.Kick() // on a real node it keeps running, because appends arrive during each flush
+			// On a real node the flusher keeps running, because appends arrive during each flush.
+			n.indexer.store.flusher.Kick()
 			time.Sleep(20 * time.Millisecond)
 			n.groups.Get(n.groups.GroupOf(c.Name)).View(func(m *stream.Machine) { objects[m.LastObject()] = true })
 		}

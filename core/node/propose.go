@@ -31,7 +31,7 @@ type proposer struct {
 	limit      *streamLimit
 
 	creating atomic.Int64 // creations in progress
-	grace    atomic.Int64 // for how many milliseconds expired streams are kept at the moment
+	grace    atomic.Int64 // current retention of expired streams, in milliseconds
 }
 
 // Propose proposes a command wherever the group is led, and follows splits. The command's own refusal is in Result.Err.
@@ -44,11 +44,13 @@ func (p *proposer) Propose(ctx context.Context, id uint32, c *stream.Command) (r
 		defer cancel()
 		r, err = p.proposeTo(ctx, g, p.engineOf(g), c)
 		attempts.Note(err)
-		if errors.Is(r.Err, stream.ErrMoved) { // if the command was resent, the new group detects a duplicate
+		if errors.Is(r.Err, stream.ErrMoved) {
+			// If the command was resent, the new group detects a duplicate.
 			err = r.Err
 		}
 		if g.Remote != nil && errors.Is(err, group.ErrUnknownOutcome) && c.Resendable() && ctx.Err() == nil && p.groups.At(g.ID) != g {
-			err = group.ErrShutdown // an election returns a lagging replica to use, so Find resends the command through that
+			// An election returns a lagging replica to use, so Find resends the command through that.
+			err = group.ErrShutdown
 		}
 		return struct{}{}, err
 	})
@@ -158,10 +160,12 @@ func (p *proposer) admit(ctx context.Context, g *replica.Group, e engine, c *str
 
 // admitAsLeader runs the checks that precede each attempt on the local replica. The caller has seen that this node leads.
 func (p *proposer) admitAsLeader(ctx context.Context, g *replica.Group, c *stream.Command, mayWait bool) (refused, err error) {
-	if c.Op == stream.OpUpgrade { // it is part of the admission of a command, which Cold.Admission may be waiting for
+	if c.Op == stream.OpUpgrade {
+		// An upgrade is part of the admission of a command, which Cold.Admission may be waiting for.
 		return nil, nil
 	}
-	if err := p.awaitAdmission(ctx, c, mayWait); err != nil { // it may have closed during the election
+	// Admission may have closed during the election.
+	if err := p.awaitAdmission(ctx, c, mayWait); err != nil {
 		return nil, err
 	}
 	if !mayWait && p.references.Orders(c.Op) {
@@ -209,7 +213,8 @@ func (p *proposer) afterProposal(ctx context.Context, g *replica.Group, c *strea
 	}
 	done, unknown := err == nil && r.Err == nil, errors.Is(err, group.ErrUnknownOutcome)
 	if c.Op == stream.OpTrim && !c.Automatic && (done || unknown) || c.Op == stream.OpPublish && (done && r.Closed || unknown) {
-		p.store.outdated(g.ID, c.Name, c.ID) // a client may have trimmed the stream, or published a snapshot after its end
+		// A client may have trimmed the stream, or published a snapshot after its end.
+		p.store.outdated(g.ID, c.Name, c.ID)
 	}
 }
 

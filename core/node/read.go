@@ -128,7 +128,8 @@ func (r *reader) read(ctx context.Context, g *replica.Group, name stream.Name, q
 // history reads below the tail while no leader answers: bytes there never change, so any replica may serve them. Read asks the leader first, without
 // waiting for an election, because the stream may have been recreated. history returns no page if the answer needs the leader.
 func (r *reader) history(ctx context.Context, g *replica.Group, name stream.Name, q store.ReadRequest) (*store.Page, error) {
-	if !r.groups.Clustered() || q.Now || ctx.Err() != nil { // a request that has ended has not waited for the leader
+	if !r.groups.Clustered() || q.Now || ctx.Err() != nil {
+		// A request that has ended has not waited for the leader.
 		return nil, nil
 	}
 	if err := g.CheckAlone(ctx); err != nil {
@@ -245,7 +246,8 @@ func (r *reader) beginRemote(ctx context.Context, g *replica.Group, name stream.
 		}
 		query.From, query.Since = info.At(info.First), time.Time{}
 		plan, err = g.Remote.Plan(ctx, &query)
-		if err == nil && plan.Info.ID != info.ID { // the offset of position 0, or of inherited bytes, also fits a recreated stream
+		if err == nil && plan.Info.ID != info.ID {
+			// The offset of position 0, or of inherited bytes, also fits a recreated stream.
 			err = stream.ErrForeignOffset
 		}
 		return outdated()

@@ -26,7 +26,7 @@ type reclaimer struct {
 	free    func() (int64, error)
 	compact func(ctx context.Context, g *replica.Group, rewrite bool) error
 
-	next   time.Time // of the next round
+	next   time.Time // time of the next round
 	spaces map[uint32]indexSpace
 }
 

@@ -25,7 +25,7 @@ type incarnation struct {
 
 // renewal is one OpTouch. The reader that began it proposes it, and the others wait.
 type renewal struct {
-	began  time.Time     // before the leader stamped it
+	began  time.Time     // a time before the leader stamped the command
 	done   chan struct{} // closed when the following fields are set
 	err    error
 	gaveUp bool // the proposing reader's context ended, so err does not apply to the others

@@ -76,7 +76,8 @@ func (h *Host) repairSources(group uint32) raftgroup.Repair {
 				return nil, err
 			}
 			conn := newStateConn(ctx, raw)
-			_ = binary.Write(conn, binary.LittleEndian, stateRequest{group, from}) // reading fails, too
+			// If the write fails, the read fails too.
+			_ = binary.Write(conn, binary.LittleEndian, stateRequest{group, from})
 			return conn, nil
 		}
 	}

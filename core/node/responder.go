@@ -111,7 +111,8 @@ func (p *responder) PreparedToSplit(id uint32) (err error) {
 	}
 	plan := p.slots.Planned(id)
 	g.View(func(m *stream.Machine) {
-		if m.HasTables() && (plan.Into == 0 || !m.Prepared(plan.Into, plan.All)) { // the plan may still be on its way
+		if m.HasTables() && (plan.Into == 0 || !m.Prepared(plan.Into, plan.All)) {
+			// The plan may still be on its way.
 			err = fmt.Errorf("the node has not counted the streams of group %d yet", id)
 		}
 	})

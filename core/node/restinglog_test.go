@@ -23,7 +23,8 @@ func TestTheJournalForgetsAGroupThatMovedAway(t *testing.T) {
 		others := inGroup(b.Node, 1, "others") // the shard has no other group here
 		mustCreate(t, b.Node, creation(others, octets))
 		for range 2 {
-			for i := range 600 { // small ones: of each group some stay for followers that are behind
+			for i := range 600 {
+				// Use small entries: each group keeps some for followers that are behind.
 				mustAppend(t, b.Node, addition(others, octets, filler(i, 1000)))
 			}
 			settled()

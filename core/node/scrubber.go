@@ -26,9 +26,9 @@ const (
 
 	scrubEvery   = 24 * time.Hour
 	scrubLead    = time.Hour        // the most by which a member scrubs early
-	scrubRetry   = 5 * time.Minute  // after a failure
-	scrubCheck   = time.Hour        // between two readings of the clock, which may jump
-	scrubTimeout = 15 * time.Second // for a group to commit an entry
+	scrubRetry   = 5 * time.Minute  // pause after a failure
+	scrubCheck   = time.Hour        // interval between two readings of the clock, which may jump
+	scrubTimeout = 15 * time.Second // time allowed for a group to commit an entry
 )
 
 // Scrubber removes deleted bytes from the node's journal, Raft snapshots and stream index: once a day, and on request. Its methods may be
@@ -43,7 +43,7 @@ type Scrubber struct {
 	directory *datadir.Directory
 	pacer     *pacer.Pacer
 	free      func()        // see Options.FreeRemoved
-	every     time.Duration // between two scrubs; members differ
+	every     time.Duration // interval between scrubs; differs between members
 	now       func() time.Time
 	log       *slog.Logger
 
@@ -51,7 +51,7 @@ type Scrubber struct {
 
 	recording iolock.Mutex   // held while ScrubFile is replaced
 	caughtUp  bool           // the flusher knows of the downtime already; only for Run
-	daily     *scrubProgress // of the scrub that Run has not completed yet, or nil; only for Run
+	daily     *scrubProgress // progress of Run's unfinished scrub, or nil; only for Run
 }
 
 // scrubProgress is what the attempts at one scrub have done. Rewriting the indexes of a large node takes many minutes, so
@@ -114,7 +114,8 @@ func (s *Scrubber) attempt(ctx context.Context, p *scrubProgress) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	defer s.pacer.Begin(pacer.Scrub, 0, nil).End() // its snapshots and tables are paced as jobs of their own
+	// The scrub's snapshots and tables are paced as jobs of their own.
+	defer s.pacer.Begin(pacer.Scrub, 0, nil).End()
 	var errs []error
 	var tables []uint64
 	if s.logs != nil {
@@ -193,7 +194,8 @@ func (s *Scrubber) discardLog(ctx context.Context, g *replica.Group, p *scrubPro
 	var digests, rewrite error
 	rewritten := p.rewritten[weak.Make(g)]
 	if !rewritten {
-		_, digests = restartDigests(ctx, s.proposer, g) // after an error, still scrub the other bytes
+		// After an error, still scrub the other bytes.
+		_, digests = restartDigests(ctx, s.proposer, g)
 	}
 	committing, cancel := context.WithTimeout(ctx, scrubTimeout)
 	defer cancel()
@@ -230,11 +232,13 @@ func (s *Scrubber) scrubIfDue(ctx context.Context) time.Duration {
 		s.daily = nil // a scrub on request may have done its work
 		return min(s.every-age, scrubCheck)
 	}
-	if age > scrubEvery+2*scrubCheck && !s.caughtUp { // the node was off, and nobody may have examined the objects of those days
+	if age > scrubEvery+2*scrubCheck && !s.caughtUp {
+		// The node was off, and nobody may have examined the objects of those days.
 		s.flusher.CatchUp(s.now().Add(-age))
 		s.caughtUp = true
 	}
-	if p := s.daily; p == nil || s.now().Before(p.began) || s.now().Sub(p.began) >= s.every { // the other groups are due again
+	if p := s.daily; p == nil || s.now().Before(p.began) || s.now().Sub(p.began) >= s.every {
+		// The other groups are due again.
 		s.daily = s.begin()
 	}
 	if err := s.attempt(ctx, s.daily); err != nil {

@@ -23,7 +23,8 @@ import (
 // the groups.
 func Seed(ctx context.Context, o Options, groups []*stream.Machine, term uint64, claimed func() error) (err error) {
 	o.Engine, o.CheckpointEvery = RaftWAL, 0
-	o.Drill = true // whether streams expire or are trimmed is up to the node that opens the directory
+	// Whether streams expire or are trimmed is up to the node that opens the directory.
+	o.Drill = true
 	ctx, cancel := o.untilFatal(ctx)
 	defer cancel()
 	open := o.Objects

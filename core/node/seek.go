@@ -165,7 +165,8 @@ func skipIn(parts [][]byte, count uint64) (length, found uint64) {
 // seekHints remember the last record that was found in a few streams. A client that pages by record number asks for one
 // just after it. The state has marks only at the ends of flushed ranges, so without a hint each page would search up to a
 // whole range. The position of a record never changes. Methods may be called concurrently.
-type seekHints [61]atomic.Pointer[seekHint] // a prime, because a group's incarnations are evenly spaced
+// The length is a prime, because a group's incarnations are evenly spaced.
+type seekHints [61]atomic.Pointer[seekHint]
 
 type seekHint struct {
 	id   uint64 // incarnation

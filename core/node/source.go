@@ -137,7 +137,7 @@ func (s *source) renew(ctx context.Context) {
 type planner struct {
 	groups    *replica.Set
 	objects   *cold.Reader
-	history   bool           // it waits for no leader
+	history   bool           // the planner does not wait for a leader
 	confirm   bool           // a local replica catches up with its leader before each plan
 	reading   uint64         // the incarnation that a client reads; 0 for none
 	pinnedVia *replica.Group // the replica or route through which that incarnation is pinned
@@ -163,7 +163,8 @@ func (p planner) Plan(ctx context.Context, r page.Range) (page.Plan, error) {
 		if !removed || r.ID != p.reading || !p.pinnedElsewhere(g) {
 			return plan, err
 		}
-		pinned, failed := p.through(ctx, p.pinnedVia, &r) // the node has switched between replica and route since the page began
+		// The node has switched between replica and route since the page began.
+		pinned, failed := p.through(ctx, p.pinnedVia, &r)
 		if failed != nil {
 			return plan, err
 		}

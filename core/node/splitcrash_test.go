@@ -35,7 +35,7 @@ func TestCrashAtEveryStepOfASplit(t *testing.T) {
 // crashInSplit reports whether the power was cut before the split was over.
 func (m *moving) crashInSplit(leads bool, step int) bool {
 	victim := m.peers[slices.IndexFunc(m.peers[:3], func(p *peer) bool { return p.groups.Leads(0) == leads })]
-	outside := m.peers[4].Node // which has no replica, and no accident
+	outside := m.peers[4].Node // this node has no replica, and does not crash
 	h := m.newHistory()
 	var writers []func(size int)
 	for _, name := range splitStreams() {

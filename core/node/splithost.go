@@ -46,7 +46,8 @@ func (h splitHost) PrepareSplit(ctx context.Context, parent, child uint32, all b
 	defer job.End()
 	err := g.Engine.Replica().PrepareSplit(ctx, child, all, job.Yield)
 	if errors.Is(err, stream.ErrIndex) {
-		return nil // the indexer reports and repairs the damage, and SplitState keeps the split waiting meanwhile
+		// The indexer reports and repairs the damage, and SplitState keeps the split waiting meanwhile.
+		return nil
 	}
 	return err
 }
@@ -151,7 +152,8 @@ func (h splitHost) mayInherit(parent uint32, child *stream.Child) (bool, error) 
 // failure of one other voter would then stop the child.
 func (h splitHost) awaitsParent(id uint32) bool {
 	m := h.slots.Shared()
-	if int(id) >= m.Groups() { // the map is out of date, and does not tell which group is the parent
+	if int(id) >= m.Groups() {
+		// The map is out of date, and does not tell which group is the parent.
 		return true
 	}
 	if int(id) < h.id.Groups || h.slots.HasSplit(m.At(id).From, id) {
@@ -197,14 +199,16 @@ func (h splitHost) electChildren(ctx context.Context) {
 	defer cancel()
 	for _, g := range h.groups.All() {
 		if m := h.slots.Shared(); g.Leads() && int(g.ID) < m.Groups() && m.At(g.ID).Into != 0 {
-			_ = h.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpSweep}) // it follows a split that the stopped splitter has proposed
+			// This command is ordered after any split that the stopped splitter has proposed.
+			_ = h.proposer.Do(ctx, g.ID, &stream.Command{Op: stream.OpSweep})
 		}
 		state := g.Engine.Replica().Child()
 		if state == nil || !g.Leads() || h.OpenChild(ctx, g.ID, state) != nil {
 			continue
 		}
 		if child := h.store.get(state.Group); child != nil && child.lastTerm.Load() == 0 {
-			_ = child.g.Engine.Confirm(ctx) // otherwise the parent's final checkpoint fails, and logs that
+			// Without this, the parent's final checkpoint fails and logs the failure.
+			_ = child.g.Engine.Confirm(ctx)
 		}
 	}
 }

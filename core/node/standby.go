@@ -16,8 +16,9 @@ import (
 // Standby takes a member's replicas out of service while they lag, or while its disk is stalled or too full for them to follow
 // their leaders. Requests then go to other nodes, until each replica has caught up again.
 type Standby struct {
-	groups        *replica.Set
-	underPressure func() bool // reports whether the disk may refuse entries or snapshots. It may wait for the disk
+	groups *replica.Set
+	// underPressure reports whether the disk may refuse entries or snapshots. It may wait for the disk.
+	underPressure func() bool
 	rerouted      func(group uint32)
 }
 

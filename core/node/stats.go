@@ -18,16 +18,17 @@ type Stats struct {
 	Expired int   // streams in their grace period, not counted in Streams
 	Hot     int64 // bytes of ring memory
 	Pending int64 // unflushed bytes
-	Objects int   // in the object store
-	Cold    int64 // their bytes
+	Objects int   // objects in the object store
+	Cold    int64 // bytes in the object store
 
 	StreamLimit int64 // Streams at which creations are refused; 0 if there is none
-	StreamUsage int64 // percentage of the nearest limit on creations that is used: the node's, or a led group's
+	// StreamUsage is the percentage of the nearest limit on creations that is used: the node's, or a led group's.
+	StreamUsage int64
 
 	Cached  int64 // entries of streams in memory
 	State   int64 // memory of these entries and of subscriptions
 	Index   index.Stats
-	Repairs int64 // of the index
+	Repairs int64 // number of index repairs
 
 	ClockJumps uint64 // jumps of the clock, and skews against other nodes
 
@@ -66,7 +67,8 @@ func (n *Node) Stats() Stats {
 	if s.StreamLimit > 0 {
 		s.StreamUsage = max(s.StreamUsage, 100*int64(s.Streams)/s.StreamLimit)
 	}
-	n.options.Pacer.SetBacklog(pacer.Flush, backlog) // the flusher cannot count while it waits for the store
+	// The flusher cannot count while it waits for the store.
+	n.options.Pacer.SetBacklog(pacer.Flush, backlog)
 	s.Background = n.options.Pacer.Usage()
 	if n.journal.logs != nil {
 		s.JournalDisk, s.JournalLive = n.journal.logs.Held()
@@ -93,7 +95,7 @@ type ClusterStats struct {
 	Elections  raftgroup.Elections
 	Forward    forward.Stats
 	ReadIndex  forward.ReadIndexStats
-	Plans      forward.PlanStats // of groups of which it has no replica
+	Plans      forward.PlanStats // plans for groups without a replica on this node
 }
 
 // ClusterStats returns the statistics of all groups. It does not block.

@@ -36,9 +36,10 @@ type computedLimit struct {
 
 // indexUse describes the disk that holds the stream index.
 type indexUse struct {
-	entries int64 // of streams, including expired ones
-	bytes   int64 // of the tables in use
-	largest int64 // of one group's tables; the journal refuses entries unless that much stays free
+	entries int64 // number of streams, including expired ones
+	bytes   int64 // size of the tables in use
+	// largest is the size of the largest group's tables. The journal refuses entries unless that much stays free.
+	largest int64
 	free    int64 // including replaced tables, and apart from what the journal may take
 }
 

@@ -130,7 +130,8 @@ func (r subscriptionMetadata) list(ctx context.Context, group uint32, home, pref
 // Commit implements subscription.Metadata.
 func (r subscriptionMetadata) Commit(ctx context.Context, home string, batch stream.MetadataBatch) error {
 	err := r.proposer.Do(ctx, r.groups.Map().Home(home), &stream.Command{Op: stream.OpMetadata, Metadata: &batch})
-	if errors.Is(err, group.ErrNoSpace) && !errors.Is(err, group.ErrUnknownOutcome) { // settling each retry would use up the journal's reserve
+	if errors.Is(err, group.ErrNoSpace) && !errors.Is(err, group.ErrUnknownOutcome) {
+		// Settling each retry would use up the journal's reserve.
 		err = errors.Join(err, subscription.ErrNotCommitted)
 	}
 	return replica.Unavailable(err)
@@ -293,7 +294,8 @@ func (s subscriptionStreams) List(ctx context.Context, prefix string, from subsc
 	maps.Copy(next.Reached, from.Reached)
 	for i, page := range pages {
 		at := groups[i]
-		if at.First == stream.Name(prefix) && page.Stamp != 0 { // later pages do not show the changes of earlier names
+		if at.First == stream.Name(prefix) && page.Stamp != 0 {
+			// Later pages do not show the changes of earlier names.
 			next.Reached[at.Group] = page.Stamp
 		}
 		rest, err := s.after(ctx, prefix, at, page, from.After)

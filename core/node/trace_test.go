@@ -112,7 +112,8 @@ func TestADriveIsTraced(t *testing.T) {
 		if trace := drives[0].Context().Trace; drives[1].Context().Trace != trace {
 			t.Errorf("the drive is in another trace:\n%s", r.Tree())
 		}
-		if calls := r.Named("forward/propose"); len(calls) < 4 { // two proposals leave the node that they came to
+		// Two proposals are forwarded by the node that received them.
+		if calls := r.Named("forward/propose"); len(calls) < 4 {
 			t.Errorf("traced:\n%s", r.Tree())
 		}
 		mustDelete(t, n, fork)

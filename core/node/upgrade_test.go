@@ -43,7 +43,8 @@ func TestAGroupIsUpgradedOnceAllMembersAre(t *testing.T) {
 			t.Errorf("settings of a bucket that some members would drop: %v", err)
 		}
 		upgraded.Store(true)
-		for want := uint64(1); want <= feature.Newest+1; want++ { // the members of an edge may be newer than it
+		for want := uint64(1); want <= feature.Newest+1; want++ {
+			// The members may be newer than the edge.
 			common.Store(want)
 			mustAppend(t, follow[1].Node, addition("v1/a", "text/plain", []byte("x")))
 			if featureVersion := leader.group("v1/a").FeatureVersion(); featureVersion != min(want, feature.Newest) {

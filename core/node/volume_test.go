@@ -228,7 +228,8 @@ func TestAFullFollowerKeepsItsSpaceForTheDeletionsOfOtherGroups(t *testing.T) {
 		c.stop(third)
 		c.net.Isolate(leader.id)
 		c.stop(leader)
-		c.start(leader) // it no longer knows what is committed, so the follower cannot apply what it takes
+		// The restarted leader no longer knows what is committed, so the follower cannot apply what it receives.
+		c.start(leader)
 		full.disk.SetFree(full.options.SegmentBytes * 11 / 4)
 		c.net.Heal()
 		time.Sleep(time.Minute)

@@ -18,10 +18,11 @@ type Location struct {
 
 // S3 says how to reach a store that speaks S3. Credentials come from the AWS SDK's default chain.
 type S3 struct {
-	Endpoint  string `json:"endpoint,omitempty"`   // URL of a service other than AWS's
-	Region    string `json:"region,omitempty"`     // "": from the environment
-	KMSKey    string `json:"kms_key,omitempty"`    // "": the S3 bucket's default encryption
-	PathStyle bool   `json:"path_style,omitempty"` // ENDPOINT/BUCKET/KEY instead of BUCKET.ENDPOINT/KEY
+	Endpoint string `json:"endpoint,omitempty"` // URL of a service other than AWS's
+	Region   string `json:"region,omitempty"`   // "": from the environment
+	KMSKey   string `json:"kms_key,omitempty"`  // "": the S3 bucket's default encryption
+	// PathStyle selects ENDPOINT/BUCKET/KEY instead of BUCKET.ENDPOINT/KEY.
+	PathStyle bool `json:"path_style,omitempty"`
 }
 
 // Local names the directory inside the data directory, for --cold and `ursula ctl cold purge`.

@@ -25,7 +25,8 @@ func backUp(t *testing.T, n *node.Node, name string) {
 	if err := n.Cold().Backups.CreateBackup(t.Context(), name, "r-"+name); err != nil {
 		t.Fatal(err)
 	}
-	for range 60 { // a few steps, each of which may wait for a group's log, or for the root of a new group
+	// Allow for a few steps, each of which may wait for a group's log, or for the root of a new group.
+	for range 60 {
 		time.Sleep(time.Second)
 		synctest.Wait()
 		all, err := n.Cold().Backups.Backups(t.Context())

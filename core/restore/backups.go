@@ -212,9 +212,11 @@ func (s *source) note(id manifest.BackupID, parts []*manifest.BackupPart) {
 	for g := range s.roots {
 		note := cold.BackupNote{BackupID: id, To: 1}
 		switch i, ok := slices.BinarySearchFunc(parts, g, func(p *manifest.BackupPart, g int) int { return int(p.Root.Group) - g }); {
-		case ok: // a restore of release 0.6 may have stored a bound below the object with the metadata entries
+		case ok:
+			// A restore of release 0.6 may have stored a bound below the object with the metadata entries.
 			note.To, note.BackupDamage = max(parts[i].To, parts[i].Root.Metadata, 1), parts[i].BackupDamage
-		case parts == nil || i < len(parts): // only a group above all parts is known to be younger, and to share no objects with them
+		case parts == nil || i < len(parts):
+			// Only a group above all parts is known to be younger, and to share no objects with them.
 			note.To = s.bound()
 		}
 		s.notes[g] = append(s.notes[g], note)
@@ -267,7 +269,8 @@ func lacksRoot(part *manifest.BackupPart) bool { return part.Root.State == nil &
 // StoredBackup is a named backup as the store has it.
 type StoredBackup struct {
 	manifest.BackupID
-	Partial    bool     // some groups have no part: the backup is being made or deleted, or was interrupted
+	// Partial means that some groups have no part: the backup is being made or deleted, or was interrupted.
+	Partial    bool
 	Unreadable error    // a part or one of its tables is damaged
 	Missing    []string // sorted keys of the objects that it needs and the store lacks
 }
@@ -305,7 +308,8 @@ func ListBackups(ctx context.Context, b objstore.Conditional) ([]StoredBackup, e
 			if err != nil {
 				return nil, err
 			}
-			if len(missing) > 0 { // for a damaged table, these are all of the root's own objects, intact ones too
+			if len(missing) > 0 {
+				// For a damaged table, these are all of the root's own objects, intact ones too.
 				switch _, err := cold.NeededBy(ctx, b, &part.Root); {
 				case err == nil, errors.Is(err, objstore.ErrNotFound):
 				case cold.IsLost(err):

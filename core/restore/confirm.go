@@ -26,7 +26,7 @@ var errDeletedMeanwhile = fmt.Errorf("%w: it was deleted while it was read", man
 type liveStore struct {
 	objstore.Conditional
 	missing sync.Map     // keys of the cold objects that were not found
-	misses  atomic.Int64 // their number
+	misses  atomic.Int64 // number of keys in missing
 }
 
 // Stat implements objstore.Store.

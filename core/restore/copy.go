@@ -103,14 +103,15 @@ func dataKeys(groups []*stream.Machine) (keys []string) {
 
 // objects knows where copies of cold objects are: in the store, or with survivors.
 type objects struct {
-	store    objstore.Store              // nil if there is none
-	stored   map[coldobject.ID]int64     // what the store has
-	local    map[string][]objstore.Store // by key
-	damaged  map[string]bool             // in all places
-	checked  map[string]bool             // whether the first place has an intact copy, for the objects that were read to find out
-	copied   map[string]bool             // intact, to the new cluster's store
-	holes    map[string][]bool           // the damaged blocks of objects that were copied all the same
-	unlisted []error                     // why places could not be listed
+	store   objstore.Store              // nil if there is none
+	stored  map[coldobject.ID]int64     // sizes of the objects in the store
+	local   map[string][]objstore.Store // by key
+	damaged map[string]bool             // objects that are damaged in all places
+	// checked records whether the first place has an intact copy, for the objects that were read to find out.
+	checked  map[string]bool
+	copied   map[string]bool   // intact, to the new cluster's store
+	holes    map[string][]bool // damaged blocks of objects that were copied anyway
+	unlisted []error           // why places could not be listed
 
 	namesakes map[string]bool // keys under which the store has an object of another history
 	others    []survivorStore
@@ -120,8 +121,8 @@ type objects struct {
 // survivorStore is a store that a survivor has used.
 type survivorStore struct {
 	search.Place
-	sizes     map[coldobject.ID]int64 // of the objects with reusable keys
-	namesakes map[string]bool         // like objects.namesakes
+	sizes     map[coldobject.ID]int64 // sizes of the objects with reusable keys
+	namesakes map[string]bool         // keys that hold an object of another history
 }
 
 func newObjects() *objects {

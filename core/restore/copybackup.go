@@ -46,7 +46,7 @@ func CopyBackup(ctx context.Context, from, to objstore.Conditional, name string)
 
 // CopyReport is the result of CopyBackup.
 type CopyReport struct {
-	Bytes    int64  // that the target lacked
+	Bytes    int64  // bytes that the target lacked
 	Fallback string // see Report
 }
 
@@ -216,7 +216,8 @@ func (s *source) relatedIn(ctx context.Context, to objstore.Conditional) (relate
 		if forked {
 			return nil, errOtherHistory(fmt.Sprintf("the backup %q of the other history", id.Name))
 		}
-		if !same { // lineages say nothing across a restore, but the source may still have that backup
+		if !same {
+			// Lineages say nothing across a restore, but the source may still have that backup.
 			original, err := manifest.ReadBackupParts(ctx, s.backend, id)
 			if err != nil && !isDamage(err) {
 				return nil, err

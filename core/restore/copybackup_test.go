@@ -55,7 +55,8 @@ func putNamesakes(t *testing.T, from, to shared, data string, sameSize bool) {
 	for key, content := range contentsOf(t, from) {
 		id, ok := coldobject.ParseKey(key)
 		for i := 0; ok && strings.Contains(content, data); i++ {
-			name, n := "v1/x"+strings.Repeat("x", i%8), uint64(1+i/8) // the name fills the gaps between sizes
+			// The name fills the gaps between sizes.
+			name, n := "v1/x"+strings.Repeat("x", i%8), uint64(1+i/8)
 			o, err := coldobject.Build(nil, id, []coldobject.Range{{Name: stream.Name(name), ID: 1, To: n, Parts: [][]byte{make([]byte, n)}}})
 			if err != nil || int(n) > len(content) {
 				t.Fatalf("no object of %d bytes: %v", len(content), err)
@@ -109,7 +110,8 @@ func TestACopyRefusesADestinationWithAnotherHistory(t *testing.T) {
 					t.Error("the destination has changed")
 				}
 				copyBackup(t, x, vault, "alice")
-				for key := range before { // the other history must not fill the gaps of a damaged backup either
+				for key := range before {
+					// The other history must not fill the gaps of a damaged backup either.
 					if _, ok := coldobject.ParseKey(key); ok {
 						if err := vault.Delete(t.Context(), key); err != nil {
 							t.Fatal(err)
@@ -147,7 +149,8 @@ func TestACopyOfOneHistoryReadsNoDataAgainAndRepairs(t *testing.T) {
 		}
 		n := restored(t, s, restore.Options{Backup: "base"})
 		defer closeNode(t, n)
-		for i, deleted := range [][]string{nil, {"base", "b0"}} { // first the source has a backup of the vault, then only lineages are left
+		for i, deleted := range [][]string{nil, {"base", "b0"}} {
+			// First the source has a backup of the vault, then only lineages are left.
 			backup := fmt.Sprint("b", i)
 			create(t, n, 1+i)
 			backUp(t, n, backup)

@@ -26,7 +26,7 @@ type coverage struct {
 	checked map[string]error // see verifier
 	groups  []*stream.Machine
 	slots   *routing.Map
-	failed  error // of reading the ranges
+	failed  error // error from reading the ranges
 }
 
 func (c *coverage) groupOf(name stream.Name) int { return int(c.slots.Group(name)) }
@@ -158,8 +158,8 @@ func (c *coverage) has(group uint32, name stream.Name, s stream.Span) bool {
 
 // storedRange is an entry of an object's index.
 type storedRange struct {
-	offset   uint64 // in the object
-	from, to uint64 // in the stream
+	offset   uint64 // offset in the object
+	from, to uint64 // positions in the stream
 	name     uint64 // hash
 }
 
@@ -184,7 +184,7 @@ type rangeFile struct {
 	size    int64
 	objects map[string]objectRanges // by key
 
-	page [pageRanges * rangeSize]byte // for find
+	page [pageRanges * rangeSize]byte // buffer for find
 }
 
 func newRangeFile(file vfs.File) *rangeFile {

@@ -20,7 +20,8 @@ func TestAllLostRangesAndEmptyObjectsAreReported(t *testing.T) {
 		create(t, n, 0) // 6 bytes
 		checkpoint()
 		for _, text := range []string{"LOST", "LOST", "kept", "LOST", "kept"} {
-			add(t, n, 0, text+strings.Repeat(".", 96)) // too long for the text to be in a digest's state
+			// The padding keeps the text out of a digest's state.
+			add(t, n, 0, text+strings.Repeat(".", 96))
 			checkpoint()
 		}
 		var lost []string
@@ -35,7 +36,8 @@ func TestAllLostRangesAndEmptyObjectsAreReported(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := n.Cold().Backups.CreateBackup(ctx, "b", "r"); err != nil { // it writes the lost tables anew
+		// The backup rewrites the lost tables.
+		if err := n.Cold().Backups.CreateBackup(ctx, "b", "r"); err != nil {
 			t.Fatal(err)
 		}
 		checkpoint()

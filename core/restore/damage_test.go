@@ -79,13 +79,15 @@ func newWreck(t *testing.T, manifest, splits bool, random *rand.Rand) *wreck {
 			t.Fatal(err)
 		}
 		w.streams[name] = acknowledged{s.content + data, r.Next}
-		synctest.Wait() // otherwise the scheduler decides which streams the flushes and spills include
+		// Wait, or the scheduler decides which streams the flushes and spills include.
+		synctest.Wait()
 	}
 	for i := range wreckStreams - 20 {
 		change(i)
 	}
 	time.Sleep(61 * time.Minute)
-	if err := node.NewScrubber(n).Journal(t.Context()); err != nil { // which leaves one table for each group
+	// The scrub leaves one table for each group.
+	if err := node.NewScrubber(n).Journal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	size = 1500 // so that most are flushed, and leave the cache
@@ -202,7 +204,8 @@ type fileKind struct {
 // One flipped bit costs nothing, wherever it is. Wider damage costs what it hits, and all of that is listed.
 func TestDamageStaysSmall(t *testing.T) {
 	scenario.Large(t)
-	const block, group = 125, wreckStreams * 6 / 10 // streams in two blocks of a table or new in the journal, and in a group
+	// block is the number of streams in two blocks of a table, or new in the journal; group is the number in a group.
+	const block, group = 125, wreckStreams * 6 / 10
 	kinds := []fileKind{
 		{pattern: `\.sst$`, most: block}, {pattern: `\.sst$`, most: block}, {pattern: `\.sst$`, last: 900, most: block}, {pattern: `\.sst$`, last: 57},
 		{pattern: `\.snap$`, most: group}, {pattern: `\.seg$`, most: 40}, {pattern: `\.seg$`, last: 10_000, most: 40},
@@ -237,7 +240,8 @@ func TestDamageStaysSmall(t *testing.T) {
 // damage recovers once after flipping a bit of a file, and once after overwriting some bytes there.
 func (w *wreck) damage(t *testing.T, name string, content []byte, kind fileKind, random *rand.Rand) {
 	at := int64(len(content) - 1 - random.IntN(min(cmp.Or(kind.last, len(content)), len(content))))
-	if strings.HasSuffix(name, ".json") && at == int64(len(`{"version":`)) { // it would pass for a later release's, which stops the command
+	if strings.HasSuffix(name, ".json") && at == int64(len(`{"version":`)) {
+		// The document would pass for a later release's, which stops the command.
 		at++
 	}
 	disk, what := w.disk.KillClone(), fmt.Sprintf("manifest %v, %s at %d of %d", w.manifest, name, at, len(content))
@@ -273,7 +277,8 @@ func TestRecoverWithoutAnyTable(t *testing.T) {
 			if len(lost) == 0 && !manifest || len(lost) > most {
 				t.Errorf("manifest %v: %d streams are lost", manifest, len(lost))
 			}
-			for i := wreckStreams - 20; i < wreckStreams; i++ { // the journal has all of these, so only their offsets may change
+			for i := wreckStreams - 20; i < wreckStreams; i++ {
+				// The journal has all of these, so only their offsets may change.
 				if got, ok := lost[wreckName(i)]; ok && got != w.streams[wreckName(i)].content {
 					t.Errorf("manifest %v: %s has lost bytes", manifest, wreckName(i))
 				}
@@ -290,7 +295,8 @@ func TestRecoverWithoutASegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWreck(t, false, false, rand.New(rand.NewPCG(1, 1)))
 		segments := slices.Sorted(maps.Keys(w.files("data/journal")))
-		for _, name := range segments[:len(segments)-1] { // nothing shows that the last one is missing
+		for _, name := range segments[:len(segments)-1] {
+			// Nothing would show that the last segment is missing.
 			disk := w.disk.KillClone()
 			if err := disk.Remove(name); err != nil {
 				t.Fatal(err)

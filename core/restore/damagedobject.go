@@ -16,7 +16,7 @@ type damagedObject struct {
 	key       string
 	copied    int64  // bytes; 0 if nothing of it can be used
 	corrected error  // says where a flipped bit was undone, if that made it whole
-	blocks    []bool // which of its blocks are damaged otherwise
+	blocks    []bool // marks the blocks with any other damage
 }
 
 // copyDamaged combines the intact parts of all copies of an object, undoes a flipped bit if that is all the damage, and copies the result
@@ -51,7 +51,8 @@ func copyDamaged(ctx context.Context, t *transfer, to objstore.Store, places []o
 	d.copied = int64(len(best))
 	if places[0] != to || partial || d.corrected == nil && !slices.Contains(d.blocks, true) {
 		if err := to.Put(ctx, key, best); err != nil {
-			return d, fmt.Errorf("%v", err) // not wrapped: a missing target is no damage of the object
+			// Do not wrap err: a missing target does not mean that the object is damaged.
+			return d, fmt.Errorf("%v", err)
 		}
 	}
 	return d, ctx.Err()

@@ -84,7 +84,7 @@ func TestAForkKeepsItsOwnBytesWhenItsSourceIsBehind(t *testing.T) {
 // Whichever object is missing, a restore of a backup has the forks from before its request, or fails.
 func TestDamageNeverDropsAForkSilently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const forks = 8 // in all groups
+		const forks = 8 // enough to have forks in all groups
 		s := newShared(t)
 		n := open(t, s.options(t, faultfs.New()))
 		create(t, n, 0)

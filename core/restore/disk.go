@@ -100,7 +100,8 @@ func (d *disk) read(files vfs.FS, scratch *scratch, fallbacks map[uint32]*stream
 // noteOrphans lists the groups that were split off, and have a log but no state to apply it to. Until its first snapshot,
 // such a group starts from its parent's state at the split, which damage may have kept the replay from reaching.
 func (d *disk) noteOrphans(logs raftgroup.Logs) error {
-	if len(d.truncated) == 0 || d.gaps { // the loss that is listed for a damaged journal covers all groups
+	if len(d.truncated) == 0 || d.gaps {
+		// The loss that is listed for a damaged journal covers all groups.
 		return nil
 	}
 	for group := uint32(d.Identity.Groups); group < stream.MaxGroups; group++ {

@@ -47,7 +47,8 @@ func TestARecoveryThatLacksObjectsKeepsTheStoresRoots(t *testing.T) {
 		create(t, n, 45)
 		checkpoint()
 		rewrite(t, n)
-		if err := node.NewScrubber(n).Journal(t.Context()); err != nil { // the log has the bytes too
+		// The log has the bytes too.
+		if err := node.NewScrubber(n).Journal(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		closeNode(t, n)

@@ -94,7 +94,8 @@ func indexErr(groups []*stream.Machine) error {
 // eachHole visits the ranges among the bytes [from, to) of a stream, inherited ones too, whose object is lost.
 func (p *Plan) eachHole(name stream.Name, id, from, to uint64, visit func(from, to uint64, key string)) {
 	group := uint32(p.groupOf(name))
-	plan, _ := p.groups[group].ColdPlan(name, id, from, to) // Reconcile has dropped forks without a source
+	// Reconcile has dropped forks without a source.
+	plan, _ := p.groups[group].ColdPlan(name, id, from, to)
 	for _, s := range plan.Spans {
 		if s.Inherited != nil {
 			p.eachHole(s.Inherited.Source, s.Inherited.SourceID, s.From, s.To, visit)

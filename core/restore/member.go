@@ -58,7 +58,8 @@ func (p *Plan) newestRootTerm(ctx context.Context) (term uint64, _ error) {
 // The node of an earlier restore writes such objects, and no root, if it starts as a member.
 func (p *Plan) checkTarget(ctx context.Context) error {
 	target := &source{backend: p.options.To}
-	if err := target.list(ctx); err != nil || target.term <= p.term+spareTerms/2 { // the earlier restore may have seen fewer terms
+	if err := target.list(ctx); err != nil || target.term <= p.term+spareTerms/2 {
+		// The earlier restore may have seen fewer terms.
 		return err
 	}
 	return fmt.Errorf("%w: the store of --to has objects of a later cluster: choose a new prefix or an empty directory with --to", ErrMember)

@@ -36,7 +36,8 @@ func writeAsMember(t *testing.T, s shared, disk *faultfs.FS) {
 }
 
 func TestAMembersDirectoryIsNotTakenOver(t *testing.T) {
-	type use func(t *testing.T, s shared, disk *faultfs.FS) shared // returns the directory to restore from
+	// A use returns the directory to restore from.
+	type use func(t *testing.T, s shared, disk *faultfs.FS) shared
 	inPlace := func(t *testing.T, s shared) *faultfs.FS {
 		t.Helper()
 		disk := faultfs.New()

@@ -74,7 +74,8 @@ func restoreBuckets(groups []*stream.Machine, now int64) error {
 	streams := make(map[string]int64) // by bucket
 	for _, m := range groups {
 		m.EachMetadata(stream.FencePrefix, func(key string, _ []byte, _ uint64) bool {
-			if bucket := key[len(stream.FencePrefix):]; bucket != "" && key != stream.BuiltInConfigured { // "" is about the deleted ones
+			// The entry with an empty name covers the deleted buckets.
+			if bucket := key[len(stream.FencePrefix):]; bucket != "" && key != stream.BuiltInConfigured {
 				streams[bucket] += m.BucketUsage(bucket, now).Streams
 			}
 			return true

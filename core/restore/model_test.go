@@ -32,11 +32,12 @@ const safeAfter = 20 * time.Second
 
 // written is a stream as its only producer knows it.
 type writtenStream struct {
-	inherited string // from the source of a fork
+	inherited string // bytes from the source of a fork
 	forked    *stream.Fork
-	first     uint64 // where it begins without a snapshot: not 0 if a restore has detached it or its source
-	created   time.Time
-	records   []record
+	// first is where the stream begins without a snapshot. It is not 0 if a restore has detached the stream or its source.
+	first   uint64
+	created time.Time
+	records []record
 }
 
 type record struct {
@@ -315,7 +316,8 @@ func (l *life) restore() {
 		}
 		l.bucket, l.backups = newShared(l.t), nil
 		o.Node, o.To = l.bucket.options(l.t, l.disk), l.bucket
-		defer time.Sleep(safeAfter) // until the new store has checkpoints, a restore would need the former one
+		// Until the new store has checkpoints, a restore would need the former one.
+		defer time.Sleep(safeAfter)
 	}
 	report, err := restore.Restore(l.t.Context(), from, o)
 	if err != nil {

@@ -91,11 +91,12 @@ func TestAStandaloneNodeRepairsTheGroupsOfRestoredSplits(t *testing.T) {
 // decay is a life whose store loses objects.
 type decay struct {
 	*life
-	store   *versionedStore
-	copies  []storeCopy
-	forks   map[stream.Name]*writtenStream // also deleted ones, whose bytes other forks may inherit
-	past    []string                       // the backups and copies that have an earlier state of the present history
-	pasts   map[string][]string            // the same for each backup, at its time
+	store  *versionedStore
+	copies []storeCopy
+	forks  map[stream.Name]*writtenStream // includes deleted forks, whose bytes others may inherit
+	// past lists the backups and copies that have an earlier state of the present history.
+	past    []string
+	pasts   map[string][]string // the value of past at the time of each backup
 	reached map[string]int
 
 	running   bool
@@ -525,7 +526,8 @@ func (d *decay) repair(sources ...repair.Source) (lost []piece) {
 			from, err := stream.ParseOffset(e.Span.From)
 			d.ok(err)
 			lost = append(lost, piece{stream.Name(e.Span.Name), from.Position, from.Position + uint64(e.Bytes)})
-		case e.Err != nil && e.Kind != repair.Waiting: // the leader must never have to refuse what the search has proven
+		case e.Err != nil && e.Kind != repair.Waiting:
+			// The leader must never have to refuse what the search has proven.
 			d.t.Errorf("repair: %+v", e)
 		}
 	}
@@ -561,5 +563,6 @@ func (d *decay) repairAll() {
 	d.damaged = false
 	d.restart()
 	d.check()
-	time.Sleep(4 * decayGrace) // for the checkpoints, and the deletion of what the repair has replaced
+	// Wait for the checkpoints, and for the deletion of what the repair has replaced.
+	time.Sleep(4 * decayGrace)
 }

@@ -56,7 +56,7 @@ func raiseFeatureVersion(t *testing.T, data []byte) []byte {
 // No command calls what a later release has written damaged, or goes on without it.
 func TestANewerStoreIsNotDamaged(t *testing.T) {
 	for name, c := range map[string]struct {
-		prefix, suffix string // of the keys
+		prefix, suffix string // key prefix and suffix
 		raise          func(*testing.T, []byte) []byte
 		backup         string
 	}{

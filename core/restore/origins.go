@@ -20,9 +20,9 @@ type origin struct {
 	name    string // see Group.From
 	replica *replica
 	unsure  bool           // the replica's last command may not have been committed
-	root    *manifest.Root // of the group, or of its parent from before the split
-	share   slot.Share     // that the group claims
-	parent  uint32         // of a group without a state
+	root    *manifest.Root // root of the group, or of its parent from before the split
+	share   slot.Share     // slots that the group claims
+	parent  uint32         // parent of a group without a state
 }
 
 // applied returns a log index up to which the state has the committed commands, or 0.
@@ -40,12 +40,13 @@ func (o *origin) applied() uint64 {
 
 // choice is the origins of all groups.
 type choice struct {
-	origins       []origin        // by group
-	discardsStore bool            // the store's newest state is not continued
-	overStore     bool            // the survivors' replicas are preferred to whatever the store has of their groups
-	term          uint64          // the newest that any replica knows
-	incarnation   uint64          // likewise
-	survived      map[uint32]bool // the groups of which a survivor has a replica; nil without survivors
+	origins       []origin // by group
+	discardsStore bool     // the store's newest state is not continued
+	// overStore means that the survivors' replicas are preferred to whatever the store has of their groups.
+	overStore   bool
+	term        uint64          // the newest that any replica knows
+	incarnation uint64          // the newest incarnation that any replica knows
+	survived    map[uint32]bool // groups with a replica on a survivor; nil without survivors
 }
 
 // at returns the origin of a group, and adds the groups up to it.
@@ -155,7 +156,8 @@ func (p *Plan) whyLost(g uint32, o *origin) error {
 	case o.name != "":
 		return nil
 	case p.options.Backup != "":
-		if s := p.store; !s.claim(g).Empty() && awaitsCheckpoint(s.roots[g]) && !slices.Contains(s.lacks, g) { // see lostParts
+		if s := p.store; !s.claim(g).Empty() && awaitsCheckpoint(s.roots[g]) && !slices.Contains(s.lacks, g) {
+			// See lostParts.
 			return errNoRoot
 		}
 	case p.present.unreadable[g] != nil:

@@ -32,7 +32,7 @@ func eachGroup(n int, do func(i int) error) error {
 	for i := 0; i < n && failed.Err() == nil; i++ {
 		all.Go(func() error { errs[i] = do(i); return errs[i] })
 	}
-	_ = all.Wait() // which error comes first in time is a matter of chance
+	_ = all.Wait() // the earliest error is a matter of chance
 	return cmp.Or(errs...)
 }
 
@@ -105,7 +105,7 @@ func readObject(ctx context.Context, b objstore.Store, key string) ([]byte, erro
 type Progress struct {
 	Done  atomic.Int64
 	Total atomic.Int64 // grows as the call learns of further objects
-	Bytes atomic.Int64 // that were read
+	Bytes atomic.Int64 // bytes read
 }
 
 type progressKey struct{}

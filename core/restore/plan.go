@@ -35,11 +35,12 @@ type Plan struct {
 	damage  []error                // the losses other than bytes in missing objects
 	kept    manifest.BackupID      // see Report.Kept
 
-	histories []*search.Origin            // by group
-	findable  map[incarnation][][2]uint64 // the positions in lost objects that other objects have, until they are rebuilt
+	histories []*search.Origin // by group
+	// findable holds the positions in lost objects that other objects have, until they are rebuilt.
+	findable map[incarnation][][2]uint64
 
-	live      *liveStore      // below corrected
-	corrected *correctedStore // the same as store.backend; nil if there is no store
+	live      *liveStore      // the store that corrected wraps
+	corrected *correctedStore // alias of store.backend; nil if there is no store
 	truncated map[uint32]bool // groups whose replay on a survivor was stopped by damage
 	discards  bool            // see choice.discardsStore
 	rootless  bool            // a group is lost, and nothing says which objects its streams need
@@ -210,7 +211,8 @@ func (p *Plan) load(ctx context.Context, c *choice) error {
 		}
 	}
 	stream.SeverForks(p.groups, p.groupOf, p.unsure)
-	if len(p.options.Survivors) > 0 || p.options.Partial { // a plain restore returns only whole streams
+	if len(p.options.Survivors) > 0 || p.options.Partial {
+		// A plain restore returns only whole streams.
 		p.Detached = stream.DetachForks(p.groups, p.groupOf)
 	}
 	p.Lost = stream.Reconcile(p.groups, p.groupOf, time.Now().UnixMilli()).Forks

@@ -25,8 +25,8 @@ func isRebuilt(id coldobject.ID) bool {
 type rebuilder struct {
 	to    objstore.Store
 	next  uint64 // number
-	group int    // of ranges
-	size  int    // of ranges
+	group int    // the group that the pending ranges belong to
+	size  int    // approximate size of the pending ranges, in bytes
 
 	ranges  []coldobject.Range
 	moves   [][]stream.Relocation // by group
@@ -78,7 +78,8 @@ func (b *rebuilder) flush(ctx context.Context) error {
 		return err
 	}
 	if err := b.to.Put(ctx, id.Key(), object.Parts...); err != nil {
-		return fmt.Errorf("write %s: %v", id.Key(), err) // not wrapped: a missing target is no damage
+		// Do not wrap err: a missing target does not count as damage.
+		return fmt.Errorf("write %s: %v", id.Key(), err)
 	}
 	for i, r := range b.ranges {
 		move := stream.Relocation{

@@ -384,7 +384,8 @@ func objectWith(t *testing.T, s shared, text string) (key string, whole []byte) 
 }
 
 func TestAPartialRestoreKeepsAllOtherBytes(t *testing.T) {
-	victim := strings.Repeat("VICTIM", 20) // longer than what a digest in a table keeps of a stream's end
+	// The text is longer than what a digest in a table keeps of a stream's end.
+	victim := strings.Repeat("VICTIM", 20)
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newShared(t), faultfs.New()
 		n := open(t, s.options(t, disk))

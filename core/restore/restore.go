@@ -71,32 +71,40 @@ const TheStore = "store"
 
 // Report is what a restore keeps and loses.
 type Report struct {
-	Store     manifest.StoreIdentity // of the restored cluster
-	TakesOver bool                   // the cluster continues in the old store, and fences the old nodes
-	Replaces  bool                   // an earlier restore, finished or not, has claimed the target, and its node has not started
-	Groups    []Group
-	Settings  Settings
-	Webhooks  int           // subscriptions that call the old cluster's receivers, with its keys
-	Lost      []stream.Name // forks that do not fit the saved state of their source; damage is the cause only if there are Losses
-	Detached  []stream.Name // such forks that keep their own bytes, as trimmed streams
-	Uncovered int           // groups of a recovery that no survivor has, and that so end at their last checkpoint
-	Deleted   int           // streams that the heartbeat lists as deleted after their checkpoint
-	Repaired  []string      // damaged index tables and documents of the manifest that were recovered in full
-	Losses    []error       // what only Options.Partial accepts
-	Kept      string        // the named backup with the state that the store had; "" if none is needed
-	Renamed   []string      // the new names of backups that have the name of a newer one
-	Fallback  string        // the dated name of the restored backup, if a newer one of the requested name lacks parts
-	Refreshed bool          // Execute has moved on to newer roots, because the running cluster deleted objects of the plan's
-	Copied    int64         // bytes of cold objects that were copied
-	Rebuilt   int64         // bytes of streams in lost or damaged objects that other objects have
+	Store manifest.StoreIdentity // identity of the restored cluster
+	// TakesOver means that the cluster continues in the old store, and fences the old nodes.
+	TakesOver bool
+	// Replaces means that an earlier restore, finished or not, has claimed the target, and its node has not started.
+	Replaces bool
+	Groups   []Group
+	Settings Settings
+	Webhooks int // subscriptions that call the old cluster's receivers, with its keys
+	// Lost lists the forks that do not fit the saved state of their source; damage is the cause only if there are Losses.
+	Lost     []stream.Name
+	Detached []stream.Name // such forks that keep their own bytes, as trimmed streams
+	// Uncovered counts the groups of a recovery that no survivor has, and that therefore end at their last checkpoint.
+	Uncovered int
+	Deleted   int // streams that the heartbeat lists as deleted after their checkpoint
+	// Repaired lists the damaged index tables and documents of the manifest that were recovered in full.
+	Repaired []string
+	Losses   []error // losses that only Options.Partial accepts
+	// Kept is the named backup with the state that the store had; "" if none is needed.
+	Kept    string
+	Renamed []string // the new names of backups that have the name of a newer one
+	// Fallback is the dated name of the restored backup, if a newer one of the requested name lacks parts.
+	Fallback string
+	// Refreshed means that Execute has moved on to newer roots, because the running cluster deleted objects of the plan's.
+	Refreshed bool
+	Copied    int64 // bytes of cold objects that were copied
+	Rebuilt   int64 // bytes of streams in lost or damaged objects that other objects have
 }
 
 // Group is one restored group.
 type Group struct {
 	From       string    // the Dir of a survivor, or TheStore; "" if nothing is left of it
-	LastChange time.Time // of the last change that it has; zero if there is none
+	LastChange time.Time // time of the last restored change; zero if there is none
 	Streams    int
-	Bytes      uint64 // of its streams
+	Bytes      uint64 // total size of the group's streams
 }
 
 // Why a restore is refused. Test with errors.Is.

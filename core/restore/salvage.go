@@ -46,7 +46,8 @@ func (p *Plan) salvage(ctx context.Context, c *choice, disks []*disk, epoch uint
 		if err != nil {
 			return err
 		}
-		for _, g := range slices.Sorted(maps.Keys(again.replicas)) { // the children of a split gain from their parent's fallback
+		for _, g := range slices.Sorted(maps.Keys(again.replicas)) {
+			// The children of a split gain from their parent's fallback.
 			if int(g) < len(c.origins) && c.origins[g].replica == d.replicas[g] && !d.replicas[g].whole() {
 				c.origins[g].replica = again.replicas[g]
 			}
@@ -95,11 +96,13 @@ func (p *Plan) checkpoint(ctx context.Context, root *manifest.Root, r *replica, 
 	if err != nil {
 		return nil, err
 	}
-	from, to := root.Applied, max(root.Applied, root.Lineage.Head().Last) // the cut may be later than the root's index says
+	// The cut may be later than the root's index says.
+	from, to := root.Applied, max(root.Applied, root.Lineage.Head().Last)
 	switch {
 	case len(losses) > 0, root.Epoch < epoch, len(root.Lineage) == 0, from == 0:
 		from, to = 0, 0
-	case root.Stopped && to == from+1 && r.disk.Identity.Cluster == "": // a final checkpoint understates its index by one
+	case root.Stopped && to == from+1 && r.disk.Identity.Cluster == "":
+		// A final checkpoint understates its index by one.
 		from = to
 	}
 	return stream.NewFallback(from, to, p.store.id.ShareOf(root.Group, root.Share), func(add func([]byte) error) error {

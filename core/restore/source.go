@@ -20,23 +20,25 @@ import (
 
 // source is the object store that a cluster is restored from.
 type source struct {
-	index    *stream.Index // for the states; nil keeps them in memory
-	backend  objstore.Conditional
-	id       manifest.StoreIdentity
-	sizes    map[coldobject.ID]int64 // of cold objects
-	sizing   sync.Mutex              // guards sizes while groups are loaded
-	found    int                     // groups up to the highest that anything in the store belongs to
-	roots    []*manifest.Root        // by group
-	slots    *routing.Map            // as the roots have them
-	added    []addedGroup            // the last groups of slots, which have no roots
-	backup   manifest.BackupID       // where the roots are from; zero: the last checkpoints
-	parts    []*manifest.BackupPart
-	lacks    []uint32                  // the groups whose parts are missing, if the others have all slots or readRemains has run
-	notes    map[int][]cold.BackupNote // of all backups, by group
+	index   *stream.Index // index for the states; nil keeps them in memory
+	backend objstore.Conditional
+	id      manifest.StoreIdentity
+	sizes   map[coldobject.ID]int64 // sizes of cold objects
+	sizing  sync.Mutex              // guards sizes while groups are loaded
+	// found is the number of groups up to the highest that anything in the store belongs to.
+	found  int
+	roots  []*manifest.Root  // by group
+	slots  *routing.Map      // slot map according to the roots
+	added  []addedGroup      // the last groups of slots, which have no roots
+	backup manifest.BackupID // where the roots are from; zero: the last checkpoints
+	parts  []*manifest.BackupPart
+	// lacks lists the groups whose parts are missing, if the others have all slots or readRemains has run.
+	lacks    []uint32
+	notes    map[int][]cold.BackupNote // notes of all backups, by group
 	shadowed []*source                 // backups that have the name of a newer one
 	term     uint64                    // the newest that is known of the old store
 
-	damagedParts map[uint32]error // why some of lacks cannot be read
+	damagedParts map[uint32]error // why some of the parts in lacks cannot be read
 }
 
 // open reads the store's identity, and the current roots or those of a backup.
@@ -78,7 +80,8 @@ func (s *source) list(ctx context.Context) error {
 				s.reserve(id.Group)
 				s.sizes[id] = object.Size
 			}
-			if id, ok := coldobject.ParseAnyKey(object.Key); ok { // a term may have left nothing but metadata entries
+			if id, ok := coldobject.ParseAnyKey(object.Key); ok {
+				// A term may have left nothing but metadata entries.
 				s.term = max(s.term, id.Object>>stream.ObjectTermShift)
 			}
 		}

@@ -222,7 +222,8 @@ func compareRoot(root *manifest.Root, r *replica, epoch uint64) manifest.Relatio
 	switch {
 	case root.State == nil, root.Epoch < epoch, root.Applied == 0 && root.Epoch == epoch:
 		return manifest.Ancestor
-	case root.Applied == 0, epoch != 0 && root.Epoch > epoch: // a takeover by release 0.2 forgets the index
+	case root.Applied == 0, epoch != 0 && root.Epoch > epoch:
+		// A takeover by release 0.2 forgets the index.
 		return manifest.Diverged
 	}
 	relation := manifest.CompareRoot(root, r.lineage)

@@ -150,7 +150,8 @@ func (p *Plan) keptParts() (parts []*manifest.BackupPart) {
 	for _, root := range p.present.roots {
 		part := &manifest.BackupPart{Root: *root, To: p.store.bound()}
 		vanished := root.Store == "" && p.present.heartbeat.Lists(root.Group)
-		if vanished { // without these slots, the backup would count as incomplete, and none of it could be restored
+		if vanished {
+			// Without these slots, the backup would count as incomplete, and none of it could be restored.
 			part.Root.Share = p.present.heartbeat.Groups[root.Group].Share
 		}
 		if vanished || p.present.unreadable[root.Group] != nil {

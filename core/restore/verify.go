@@ -22,15 +22,16 @@ import (
 
 // Findings are what Verify found in a store.
 type Findings struct {
-	Groups  []Group // as a restore would return them
+	Groups  []Group // the groups as a restore would return them
 	Lost    []stream.Name
 	Backups []manifest.BackupID
-	Objects int   // that were read
-	Bytes   int64 // in them
+	Objects int   // number of objects read
+	Bytes   int64 // total size of the objects read
 	// OnlyObjects says that the store has no manifest, so that only the checksums of its objects were checked.
 	OnlyObjects bool
 
-	Unsaved []uint32 // groups whose first checkpoint is still to come, so that nothing is known of their streams
+	// Unsaved lists the groups whose first checkpoint is still to come, so that nothing is known of their streams.
+	Unsaved []uint32
 	Damage  []error  // what is damaged or missing
 	Pending int      // unreferenced objects that nodes are about to reference or delete
 	Unknown []string // unreferenced objects whose deletion is overdue
@@ -147,7 +148,7 @@ type verifier struct {
 	Findings
 	backend objstore.Store
 	scratch Scratch
-	ranges  *rangeFile       // of the needed objects that are whole
+	ranges  *rangeFile       // ranges of the needed objects that are whole
 	checked map[string]error // the objects that were read, with their damage
 	needed  map[string]bool
 	pinned  map[uint32]uint64 // greatest number of an object that backups may need, by group
@@ -222,7 +223,8 @@ func (v *verifier) backup(ctx context.Context, s *source, id manifest.BackupID) 
 	of := &source{backend: s.backend, id: s.id, found: s.found, sizes: s.sizes}
 	err := of.readParts(ctx, id)
 	if errors.Is(err, complete.ErrLacksPart) {
-		if len(of.parts) > 0 && (v.copies || slices.Contains(v.complete, id)) { // any other is being made, or deleted
+		if len(of.parts) > 0 && (v.copies || slices.Contains(v.complete, id)) {
+			// Any other backup that lacks a part is being created or deleted.
 			v.Damage, v.partial = append(v.Damage, fmt.Errorf("backup %s: %w", id.Name, err)), true
 		}
 		return nil
@@ -246,9 +248,9 @@ func (v *verifier) backup(ctx context.Context, s *source, id manifest.BackupID) 
 // view is the result of checking one set of roots. It is discarded if they turn out to be outdated.
 type view struct {
 	groups   []Group       // see Findings
-	lost     []stream.Name // likewise
+	lost     []stream.Name // see Findings
 	complete []manifest.BackupID
-	keys     []string // of the objects that it needs
+	keys     []string // keys of the objects that the roots need
 	damage   []error  // other than that of these objects
 	partial  bool     // some groups could not be read
 }
@@ -292,7 +294,8 @@ func (v *verifier) check(ctx context.Context, s *source, unread error) (*view, e
 	}
 	c := coverage{ranges: v.ranges, checked: v.checked, groups: groups, slots: s.slots}
 	lost := stream.Reconcile(groups, c.groupOf, 0) // renewing the TTLs would rewrite all entries
-	if !w.partial {                                // otherwise a fork whose source is missing may be whole
+	// In a partial view, a fork whose source is missing may be whole.
+	if !w.partial {
 		w.lost = lost.Forks
 	}
 	lacking, err := c.check()
@@ -343,7 +346,8 @@ func (v *verifier) checkUnreferenced(ctx context.Context, s *source) (err error)
 	}
 	var groups []uint32
 	for _, key := range keys {
-		if err := v.checked[key]; err != nil && !errors.Is(err, objstore.ErrNotFound) { // it may be gone by now
+		// The object may have been deleted by now.
+		if err := v.checked[key]; err != nil && !errors.Is(err, objstore.ErrNotFound) {
 			if v.isLeftBehind(s, key) {
 				err = fmt.Errorf("%w; %w", err, ErrUnneeded)
 			}
@@ -371,7 +375,8 @@ func (v *verifier) checkUnreferenced(ctx context.Context, s *source) (err error)
 			v.Pending++
 		case id.Object <= v.pinned[id.Group]: // nodes of release 0.2 keep it as long as the backup
 			v.Pending++
-		case int(id.Group) >= len(s.roots), mayBePending(id.Object, s.roots[id.Group]): // of a group that was just split off
+		case int(id.Group) >= len(s.roots), mayBePending(id.Object, s.roots[id.Group]):
+			// The object may belong to a group that was just split off.
 			v.Pending++
 		default:
 			v.Unknown = append(v.Unknown, key)
@@ -429,7 +434,8 @@ func (f *Findings) Summary() error {
 
 // readAll reads and checks those of some objects that were not checked yet.
 func (v *verifier) readAll(ctx context.Context, keys []string) error {
-	keys = slices.Compact(slices.Sorted(slices.Values(keys))) // an object may have both a table and bytes of streams
+	// An object may have both a table and bytes of streams.
+	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
 	keys = slices.DeleteFunc(keys, func(key string) bool { _, ok := v.checked[key]; return ok })
 	var mu sync.Mutex
 	return eachObject(ctx, keys, func(ctx context.Context, t *transfer) error {

@@ -44,7 +44,8 @@ func verifyObjects(ctx context.Context, b objstore.Store, noIdentity error) (*Fi
 	for i, failure := range failures {
 		if failure == nil {
 			found.Objects, found.Bytes = found.Objects+1, found.Bytes+int64(sizes[i])
-		} else if !errors.Is(failure, objstore.ErrNotFound) { // its node may have deleted it meanwhile
+		} else if !errors.Is(failure, objstore.ErrNotFound) {
+			// A missing object is ignored, because its node may have deleted it meanwhile.
 			found.Damage = append(found.Damage, failure)
 		}
 	}

@@ -21,7 +21,7 @@ var ErrFull = errors.New("group cannot be split")
 // A split takes two versions: the first reserves the child's number, and the second moves the slots. A node that still sends a
 // request to the parent gets a stream.MovedError.
 type Map struct {
-	Version uint64 // of the record that all nodes share; 0 for the map that the cluster begins with
+	Version uint64 // version of the record that all nodes share; 0 for the cluster's initial map
 
 	initial uint32   // number of groups that the cluster began with
 	groups  []Group  // by number

@@ -166,8 +166,8 @@ func (s *Splitter) change(ctx context.Context, change func(*Map) (*Map, error)) 
 func (s *Splitter) Wake(group uint32) { s.pending.Mark(group) }
 
 const (
-	splitPoll     = 100 * time.Millisecond // between two steps of a split
-	publishedPoll = time.Second            // between two reads of the object store
+	splitPoll     = 100 * time.Millisecond // interval between two steps of a split
+	publishedPoll = time.Second            // interval between two reads of the object store
 
 	// A prepared leader waits for the other voters for othersWait, and streamWait more for each stream:
 	// 21 minutes for 10 million. A voter may be busy, or have received the group only just now. One that
@@ -253,7 +253,7 @@ func (s *Splitter) step(ctx context.Context, id uint32, waiting *wait) (done boo
 		err = s.o.Host.OpenChild(ctx, id, p.Child)
 	} else if !slices.Contains(p.Children, plan.Into) {
 		err = s.o.Host.PrepareSplit(ctx, id, plan.Into, plan.All)
-		p, _ = s.o.Host.SplitState(id) // that may have taken long
+		p, _ = s.o.Host.SplitState(id) // PrepareSplit may have taken long
 	}
 	switch {
 	case err != nil || !p.Leads:
@@ -263,7 +263,8 @@ func (s *Splitter) step(ctx context.Context, id uint32, waiting *wait) (done boo
 	case slices.Contains(p.Children, plan.Into): // an earlier leader failed to record it
 		return false, s.record(ctx, id, plan.Into)
 	case int(id) >= s.o.Table.Shared().Initial() && !s.o.Published(ctx, id):
-		return false, errUnpublished // its child's root would precede its own, and a restore would find no root for its slots
+		// The child's root would precede the group's own, and a restore would find no root for the group's slots.
+		return false, errUnpublished
 	case !waiting.over(plan.Into, p.Streams) && s.o.Host.OthersPreparing(ctx, id):
 		return false, nil
 	}

@@ -151,7 +151,7 @@ func TestASplitWaitsForTheVotersThatPrepare(t *testing.T) {
 // several is a Host whose groups have the state that a test gives them.
 type several struct {
 	lone
-	parents sync.Map    // of Parent, by group
+	parents sync.Map    // group number to Parent
 	opens   chan uint32 // gets each child that is opened
 }
 

@@ -21,7 +21,7 @@ const slotsFile = "slots.json"
 // Table is a node's knowledge of which group has each slot. Its methods may be called concurrently, and lookups take no lock.
 type Table struct {
 	current atomic.Pointer[Map] // the shared map, plus the splits that groups have reported since
-	shared  atomic.Pointer[Map] // the newest version of the cluster's record that this node has read
+	shared  atomic.Pointer[Map] // newest version of the cluster's record that this node has read
 
 	adopting chan struct{} // a lock, held while shared is replaced and saved
 	dir      Directory

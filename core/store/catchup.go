@@ -17,12 +17,13 @@ const ConfirmedFor = time.Second
 // Each page passes through the whole Reader, so it is the page that a plain read would return. The zero value is ready for use.
 // A CatchUp and its pages are for one goroutine at a time.
 type CatchUp struct {
-	shared    *sharedSource // nil if there is none
-	confirmed time.Time     // when the read that confirmed shared.info began; zero if the next page needs a confirmation
+	shared *sharedSource // nil if there is none
+	// confirmed is when the read that confirmed shared.info began; zero if the next page needs a confirmation.
+	confirmed time.Time
 
 	// These describe the call of Read in progress.
 	began    time.Time
-	trusting bool // it may rely on the last confirmation
+	trusting bool // the read may rely on the last confirmation
 }
 
 // Read returns the next page. The caller has released the previous one.

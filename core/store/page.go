@@ -17,7 +17,8 @@ const PieceBytes = 128 << 10
 type Piece struct {
 	Parts [][]byte // adjacent, in order; not to be modified, valid until Release
 	Free  func()   // releases the parts' memory; may be nil
-	Ends  []uint64 // where messages within Parts end, if the reader asked for that; not of a JSON stream
+	// Ends lists where the messages within Parts end, if the reader asked for that. It is not set for a JSON stream.
+	Ends []uint64
 
 	Blocks []*ring.Block // parts that are stored in these never change, even after Release
 }
@@ -80,7 +81,7 @@ type Page struct {
 	Piece       // the current one; empty before the first Advance
 
 	Offsets   bool   // readers get headers.offset in State messages (see UseOffsets)
-	appendEnd uint64 // with Offsets: of the append that has the last message
+	appendEnd uint64 // end of the append that has the last message; used with Offsets
 
 	// Copy makes Advance copy the bytes that are in a stream's memory. Without it, a piece keeps the whole append that it
 	// is a part of from being freed, for as long as its reader takes.
@@ -89,7 +90,7 @@ type Page struct {
 	prefix prefix
 
 	first Piece  // the first piece, if it is already loaded
-	rest  Source // of the other pieces; nil without any
+	rest  Source // source of the other pieces; nil without any
 	at    uint64 // end of the current piece
 
 	lookback uint64 // bytes of the next piece that precede the page

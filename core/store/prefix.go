@@ -8,9 +8,9 @@ import (
 
 // prefix is content that a page has before the stream's bytes.
 type prefix struct {
-	header  []byte // until it is read
+	header  []byte // kept until it is read
 	content *Page
-	size    uint64 // of both
+	size    uint64 // total size of header and content
 }
 
 // Prepend makes the page begin with a header and the content of another page, which it releases with itself. These bytes

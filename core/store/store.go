@@ -67,13 +67,14 @@ type Seeker interface {
 
 // ReadRequest says what to read.
 type ReadRequest struct {
-	From     stream.Offset // of the first byte; refused when it is not one of this stream
-	Now      bool          // from the tail instead; From is ignored
-	Earliest bool          // from the earliest retained message instead, unless a snapshot replaces what was trimmed; From is zero
-	Max      uint64        // limit in bytes; a larger JSON message is returned whole
-	Limited  bool          // the client asked for Max, and reads on until a page is at the tail
-	Live     bool          // the reader is going to wait at the tail
-	Records  bool          // set Piece.Ends; supported by nodes, but not by readers of the object store
+	From stream.Offset // offset of the first byte; refused if it is not from this stream
+	Now  bool          // read from the tail; From is ignored
+	// Earliest reads from the earliest retained message, unless a snapshot replaces what was trimmed. From is zero.
+	Earliest bool
+	Max      uint64 // limit in bytes; a larger JSON message is returned whole
+	Limited  bool   // the client asked for Max, and reads on until a page is at the tail
+	Live     bool   // the reader is going to wait at the tail
+	Records  bool   // set Piece.Ends; supported by nodes, but not by object store readers
 	// Since is when the reader began to wait, if that was before the call. It may share the result of any request that started later.
 	Since time.Time
 	// CatchUp is set by CatchUp.Read: the client reads on to the tail. A Reader that wraps another one passes it on with reads of

@@ -23,7 +23,7 @@ type Disk struct {
 	timeout time.Duration
 	calls   chan struct{} // one value for each call in progress
 	overdue atomic.Int32  // calls in progress that have timed out
-	buffers sync.Pool     // of *[bufferBytes]byte
+	buffers sync.Pool     // holds *[bufferBytes]byte
 }
 
 // NewDisk returns a Disk whose calls fail with ErrHung after the timeout.

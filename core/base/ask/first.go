@@ -73,7 +73,7 @@ type Preferred struct{ lateUntil atomic.Pointer[time.Time] }
 
 // Fill is like the function Fill, for the preferred source and the other one. It reports whether the other one has answered.
 func (p *Preferred) Fill(ctx context.Context, hedgeDelay time.Duration, dst []byte, preferred, other func(context.Context, []byte) bool) (fromOther bool) {
-	at := 0 // of the preferred source
+	at := 0 // index of the preferred source
 	if until := p.lateUntil.Load(); until != nil && time.Now().Before(*until) {
 		at = 1
 	}

@@ -18,7 +18,7 @@ const (
 type Pool struct {
 	Smallest int // in bytes; 1 KiB when zero
 
-	classes [classes]sync.Pool // of *byte: the start of a slice as large as the class
+	classes [classes]sync.Pool // each holds *byte: the start of a slice as large as the class
 }
 
 // Get returns an empty slice with a capacity of at least n.

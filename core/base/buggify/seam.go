@@ -19,7 +19,7 @@ type Seam interface {
 
 // Call describes a call at a Seam.
 type Call struct {
-	Name     string // the same for all calls of a kind
+	Name     string // shared by all calls of a kind
 	Group    uint32
 	Possible Fault // the ways in which the real call can fail
 }
@@ -29,10 +29,10 @@ type Fault uint8
 
 // The faults of a call.
 const (
-	Refused     Fault = 1 << iota // it has no effect
-	Broken                        // the same, by an I/O error, after which the server may exit
-	Unconfirmed                   // it has taken effect
-	Late                          // it takes effect after it has returned
+	Refused     Fault = 1 << iota // the call has no effect
+	Broken                        // an I/O error without effect, after which the server may exit
+	Unconfirmed                   // the call has taken effect
+	Late                          // the call takes effect after it has returned
 )
 
 // ErrInjected is part of the errors of calls that a Seam has failed.

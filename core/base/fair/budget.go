@@ -32,20 +32,21 @@ type Budget struct {
 
 	mu       sync.Mutex
 	used     int64
-	accounts map[string]*account // of the clients that hold or wait
+	accounts map[string]*account // accounts of the clients that hold or wait
 	holders  ranking             // accounts that hold something, largest first
 	waiting  ranking             // accounts with waits, in the order in which they are served
-	entitled list.List           // of *waiter, for which claims were evicted; served before all others
-	waits    uint64              // the number of the last waiter
+	// entitled lists each *waiter for which claims were evicted. They are served before all others.
+	entitled list.List
+	waits    uint64 // the number of the last waiter
 }
 
 // account is what one client holds and waits for.
 type account struct {
 	client    string
-	held      int64     // without evicted claims
+	held      int64     // amount held, excluding evicted claims
 	newest    *Claim    // the end of the list of these claims
-	waits     list.List // of *waiter
-	heapIndex [2]int    // in Budget.holders and Budget.waiting, plus one; 0 if it is not there
+	waits     list.List // element values are *waiter
+	heapIndex [2]int    // index in Budget.holders and Budget.waiting, plus one; 0 if absent
 }
 
 // next returns the oldest waiter.
@@ -98,7 +99,7 @@ type Claim struct {
 
 	// Guarded by budget.mu.
 	size         int64
-	evicted      bool // until it is empty
+	evicted      bool // stays set until the claim is empty
 	older, newer *Claim
 }
 

@@ -15,7 +15,7 @@ type Cache[K comparable, V Sized] struct {
 
 	mu     sync.Mutex
 	memory int
-	byKey  map[K]*list.Element // of entry
+	byKey  map[K]*list.Element // element values are cache entries
 	order  *list.List          // most recent first
 }
 

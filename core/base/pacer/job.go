@@ -102,7 +102,8 @@ func (j *Job) Yield() {
 	worked := time.Since(j.resumed)
 	j.p.mu.Unlock()
 	if worked >= timeSlice {
-		j.throttle(&j.p.cpu, min(worked, 3*timeSlice)*cpuShare) // a longer step was probably blocked
+		// A longer step was probably blocked.
+		j.throttle(&j.p.cpu, min(worked, 3*timeSlice)*cpuShare)
 	}
 }
 

@@ -62,7 +62,7 @@ type Pacer struct {
 
 	mu                sync.Mutex
 	hurries           int
-	appended          int64     // since the start
+	appended          int64     // bytes appended since the start
 	second            time.Time // when current began
 	current, previous load
 	cpu               time.Time // end of the CPU reservation that all jobs share; see Job.throttle
@@ -78,7 +78,7 @@ type work struct {
 	jobs    int
 	since   time.Time // when jobs rose above 0
 	busy    time.Duration
-	left    int64 // of the jobs' sizes
+	left    int64 // remaining part of the jobs' sizes
 	backlog int64
 }
 
@@ -164,7 +164,7 @@ func (p *Pacer) SetBacklog(k Kind, bytes int64) {
 // Usage is the statistics of one kind of work.
 type Usage struct {
 	Kind    Kind
-	Busy    time.Duration // in which a job was running, pauses included
+	Busy    time.Duration // time in which a job was running, pauses included
 	Backlog int64         // pending bytes, at least those that running jobs have left
 }
 
@@ -187,6 +187,6 @@ func (p *Pacer) Usage() (all []Usage) {
 // Offset returns a fraction in [0, 1) by which the nth of several groups does its periodic work early. Consecutive numbers get
 // evenly spread offsets, however many there are. phase, also in [0, 1), shifts them all, and differs between members.
 func Offset(n uint32, phase float64) float64 {
-	const goldenRatio = 0x9E3779B9 // its fractional part, in 32 bits
+	const goldenRatio = 0x9E3779B9 // the ratio's fractional part, in 32 bits
 	return float64(n*goldenRatio+uint32(phase*(1<<32))) / (1 << 32)
 }

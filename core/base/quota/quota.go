@@ -77,7 +77,7 @@ func (q *Queue) Release(n int64) {
 
 // Queues holds a Queue for each of few names, so that a user of one never waits for the user of another.
 type Queues struct {
-	Limit int64 // of each
+	Limit int64 // limit of each queue
 
 	queues sync.Map
 }

@@ -31,7 +31,8 @@ func Query(query string) string {
 		name, value, named := strings.Cut(pair, "=")
 		switch {
 		case pair == "" || harmless(name) && !hidesPair(value):
-		case named && len(name) <= maxName && strings.Trim(value, "=") != "": // otherwise "=" may be Base64 padding
+		case named && len(name) <= maxName && strings.Trim(value, "=") != "":
+			// Require a value: without one, "=" may be Base64 padding.
 			pairs[i] = name + "=" + Mark
 		default:
 			pairs[i] = Mark

@@ -31,30 +31,32 @@ const (
 	Statuses     Method = 8  // confirm the groups that the callee leads, for the store's heartbeat
 	Metadata     Method = 9  // wait for the next version of a value that the cluster shares
 	Listen       Method = 10 // register the streams that the caller's subscriptions follow
-	Changes      Method = 11 // these streams have changed
+	Changes      Method = 11 // report that the given streams have changed
 	Resync       Method = 12 // events of these groups may be missing; no answer
 	Count        Method = 13 // exchange the usage of buckets
 	Buckets      Method = 14 // run an operation on buckets
 	Status       Method = 15 // describe the cluster
 	Scrub        Method = 40 // start a step of a scrub, or report its progress
-	Sync         Method = 41 // update what the caller follows in the change feed, and return its changes
-	Vitals       Method = 42 // describe the callee's disk, and how fast the caller answers
-	History      Method = 43 // return the callee's recent append rate and latency
+	// Sync updates what the caller follows in the change feed, and returns its changes.
+	Sync    Method = 41
+	Vitals  Method = 42 // describe the callee's disk, and how fast the caller answers
+	History Method = 43 // return the callee's recent append rate and latency
 )
 
 // Calls about a group's data. Package core/replication/forward encodes them.
 const (
-	Propose    Method = 16 // apply a command as the leader
-	ReadIndex  Method = 17 // confirm terms, and return the leader's position
-	Advance    Method = 19 // announce the caller's commit index; no answer
-	Drive      Method = 20 // complete a pending fork
-	Hear       Method = 21 // report whether the leaders of these groups were heard recently
-	Plan       Method = 22 // describe a stream and where its bytes are
-	List       Method = 23 // list the streams or metadata entries of a group
-	Leader     Method = 24 // name the leader of a group
-	Release    Method = 25 // allow the caller to drop its replica
-	Agree      Method = 26 // agree to vote in a group
-	ProposeAll Method = 27 // apply several commands in order as the leader, if that needs no waiting
+	Propose   Method = 16 // apply a command as the leader
+	ReadIndex Method = 17 // confirm terms, and return the leader's position
+	Advance   Method = 19 // announce the caller's commit index; no answer
+	Drive     Method = 20 // complete a pending fork
+	Hear      Method = 21 // report whether the leaders of these groups were heard recently
+	Plan      Method = 22 // describe a stream and where its bytes are
+	List      Method = 23 // list the streams or metadata entries of a group
+	Leader    Method = 24 // name the leader of a group
+	Release   Method = 25 // allow the caller to drop its replica
+	Agree     Method = 26 // agree to vote in a group
+	// ProposeAll applies several commands in order as the leader, if that needs no waiting.
+	ProposeAll Method = 27
 	Prepared   Method = 29 // report whether the callee is prepared for the planned split of a group
 )
 
@@ -66,7 +68,7 @@ const (
 	ServiceSnapshot Service = "raft/snapshot" // a Raft snapshot
 	ServiceState    Service = "raft/state"    // a group's state, to repair an index
 	ServiceObjects  Service = "objects"       // cold objects, over HTTP
-	ServiceReads    Service = "reads"         // the same, read-only
+	ServiceReads    Service = "reads"         // cold objects, over HTTP, read-only
 	ServiceTails    Service = "tails"         // a NATS route
 	ServiceEvents   Service = "events"        // a NATS client connection
 	ServiceControl  Service = "control"       // requests about subscriptions, over HTTP

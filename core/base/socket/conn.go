@@ -24,7 +24,7 @@ type transfer struct {
 	err  error
 	// wait is the RawConn callback, which is retried on EAGAIN. It is bound once, to avoid an allocation per call.
 	wait func(fd uintptr) bool
-	once func(fd uintptr) // likewise, but never waits
+	once func(fd uintptr) // like wait, but never blocks
 }
 
 // New wraps c. It returns nil if c is not a socket.

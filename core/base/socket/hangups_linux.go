@@ -14,7 +14,7 @@ type Hangups struct {
 	mu      sync.Mutex
 	epoll   *epoll            // nil while nothing is watched
 	watched map[int32]*Hangup // by descriptor
-	number  int32             // of the last one
+	number  int32             // number of the latest Hangup
 }
 
 // Hangup is a connection that is watched.

@@ -29,7 +29,8 @@ func NewPoller() (*Poller, error) {
 	p.poll = func(uintptr) bool { return len(p.Poll()) > 0 }
 	p.raw, err = e.file.SyscallConn()
 	if err == nil {
-		err = e.file.SetReadDeadline(time.Time{}) // fails if the runtime could not register the instance
+		// This fails if the runtime could not register the instance.
+		err = e.file.SetReadDeadline(time.Time{})
 	}
 	if err != nil {
 		p.Close()
@@ -49,7 +50,8 @@ func (p *Poller) Add(socket syscall.RawConn, key uint32) (err error) {
 
 // Remove stops watching a socket.
 func (p *Poller) Remove(socket syscall.RawConn) {
-	_ = socket.Control(func(fd uintptr) { p.epoll.remove(int32(fd)) }) // closing a socket removes it too
+	// Closing a socket removes it too.
+	_ = socket.Control(func(fd uintptr) { p.epoll.remove(int32(fd)) })
 }
 
 // Poll returns some of the pending events without waiting. They are valid until the next Poll or Wait.

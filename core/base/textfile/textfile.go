@@ -60,9 +60,11 @@ func Decode(raw []byte) ([]byte, error) {
 // hasASCIILine reports whether UTF-16 text has a line in a one-byte encoding at its end or between other lines. Such a
 // line would decode without an error, as Chinese characters.
 func hasASCIILine(raw []byte) bool {
-	tail := raw[min(len(raw), (bytes.LastIndexByte(raw, 0)+2)&^1):] // after the last ASCII character in UTF-16
+	// tail is what follows the last ASCII character in UTF-16.
+	tail := raw[min(len(raw), (bytes.LastIndexByte(raw, 0)+2)&^1):]
 	isLine := bytes.Contains(tail, []byte("\n")) || bytes.HasPrefix(tail, []byte("# "))
-	between := regexp.MustCompile(`\n[ -~]*[a-z]{3}[ -~]{12,}\r?\n`) // kana are ASCII bytes too, but every second one is '0'
+	// Kana are ASCII bytes too, but every second one is '0'.
+	between := regexp.MustCompile(`\n[ -~]*[a-z]{3}[ -~]{12,}\r?\n`)
 	return len(tail) >= 4 && isLine && utf8.Valid(tail) || between.Match(raw)
 }
 
@@ -124,7 +126,7 @@ func DecodeSecrets(raw []byte) ([]byte, error) {
 // hasUTF16Word reports whether raw contains eight ASCII characters in UTF-16. In random bytes, the chance of that
 // is below 2^-64 at each position.
 func hasUTF16Word(raw []byte) bool {
-	var runs [2]int // for even and odd positions
+	var runs [2]int // run lengths for even and odd positions
 	for i := range len(raw) - 1 {
 		runs[i%2]++
 		if raw[i] < ' ' || raw[i] > '~' || raw[i+1] != 0 {

@@ -58,14 +58,14 @@ type Options struct {
 	Groups  Groups
 	Objects objstore.Store       // the store that reads use
 	Roots   objstore.Conditional // nil without a manifest, which disables spot checks
-	Every   time.Duration        // time between spot checks, and between rechecks of confirmed losses
+	Every   time.Duration        // interval of spot checks, and of rechecks of confirmed losses
 	Log     *slog.Logger
 	// CatchUp waits until the replicas that refer to an object are up to date.
 	CatchUp func(ctx context.Context, key string) error
 	// Lost is called after each check with the cold objects that are confirmed to be lost. It must not block.
 	Lost func(map[coldobject.ID]bool)
 
-	Notes Notes           // without it, findings stay on this node
+	Notes Notes           // if nil, findings stay on this node
 	Self  string          // this member's id
 	Peers func() []string // the other members; nil on a standalone node
 	Own   objstore.Store  // this member's copies, if each member keeps its own
@@ -79,7 +79,8 @@ type Auditor struct {
 	objects      map[string]cold.Damage // objects confirmed missing or damaged
 	suspectRoots map[uint32]bool        // groups whose root is to be checked
 	roots        map[uint32]bool        // groups whose root is confirmed missing or damaged
-	rechecked    chan struct{}          // closed after the round that Recheck waits for; nil if nobody waits
+	// rechecked is closed after the round that Recheck waits for; nil if nobody waits.
+	rechecked chan struct{}
 }
 
 type suspect struct {
@@ -110,7 +111,8 @@ func (a *Auditor) Report(d cold.Damage) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s, suspected := a.suspects[d.Key]
-	suspected = suspected && (d.Missing() || !s.Missing()) // a check for absence would not find damage
+	// A check for absence would not find damage.
+	suspected = suspected && (d.Missing() || !s.Missing())
 	if _, found := a.objects[d.Key]; !found && !suspected && len(a.suspects) < maxSuspects {
 		set(&a.suspects, d.Key, suspect{Damage: d})
 	}
@@ -245,7 +247,8 @@ func (c *checker) checkSuspects(ctx context.Context) {
 	suspects := slices.Collect(maps.Values(c.suspects))
 	c.mu.Unlock()
 	for _, s := range suspects[:min(len(suspects), batch)] {
-		lost, _ := c.lost(ctx, &s.Damage) // an error drops the suspect; the next failed read reports it again
+		// An error drops the suspect; the next failed read reports it again.
+		lost, _ := c.lost(ctx, &s.Damage)
 		c.mu.Lock()
 		delete(c.suspects, s.Key)
 		switch {
@@ -392,7 +395,8 @@ func (c *checker) checkRoots(ctx context.Context) {
 func (c *checker) checkRoot(ctx context.Context, group uint32) (*manifest.Root, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	written := c.Groups.Checkpointed(group) // before the read, because the first root may be written meanwhile
+	// Ask before the read, because the first root may be written meanwhile.
+	written := c.Groups.Checkpointed(group)
 	root, err := manifest.ReadRoot(ctx, c.Options.Roots, group)
 	if errors.Is(err, formats.ErrNewer) {
 		c.Log.Error("the manifest root of a group has a newer format; the group gets no checkpoints", "group", group, "error", err)

@@ -137,7 +137,8 @@ func TestSamplesFindWhatNobodyReads(t *testing.T) {
 
 		must(t, store.Put(t.Context(), rootKey, []byte("not JSON")))
 		requireLost(t, a, every, object.Key(), rootKey)
-		must(t, store.Put(t.Context(), rootKey, []byte(`{"version":99}`))) // newer, and the cure for damage is to delete it
+		// A newer version must not count as damage, because the fix for damage is deletion.
+		must(t, store.Put(t.Context(), rootKey, []byte(`{"version":99}`)))
 		requireLost(t, a, every, object.Key())
 	})
 }

@@ -140,7 +140,8 @@ func (c *checker) retract(ctx context.Context, notes []cold.DamageNote) {
 		full := len(c.objects) >= maxFindings // the note may not have been adopted
 		c.mu.Unlock()
 		if (!c.rechecks(n) || !found && !full) && ctx.Err() == nil {
-			_ = c.Notes.Commit(ctx, n.Group, n.Remove()) // after a failure, the next round finds the note again
+			// After a failure, the next round finds the note again.
+			_ = c.Notes.Commit(ctx, n.Group, n.Remove())
 		}
 	}
 }

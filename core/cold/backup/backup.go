@@ -32,17 +32,19 @@ import (
 // Status is the progress of a named backup, as the admin API reports it.
 type Status struct {
 	Name    string `json:"name"`
-	Request string `json:"request"`  // unique id of the request that created the backup; begins with a timestamp
+	Request string `json:"request"`  // unique id of the creating request; begins with a timestamp
 	Groups  int    `json:"groups"`   // groups that have written their part
 	Of      int    `json:"of"`       // number of groups in the cluster
 	Deleted bool   `json:"deleting"` // the parts are being deleted
 
-	Failed       int    `json:"failed,omitempty"`        // groups whose part lacks objects; not counted in the Groups field
-	Missing      int    `json:"missing,omitempty"`       // objects that the store lacked when these parts were written
+	// Failed counts the groups whose part lacks objects. Groups does not include them.
+	Failed int `json:"failed,omitempty"`
+	// Missing counts the objects that the store lacked when these parts were written.
+	Missing      int    `json:"missing,omitempty"`
 	FirstMissing string `json:"first_missing,omitempty"` // key of one missing object
 
 	// Only CheckedBackups sets these.
-	Damage    string `json:"damage,omitempty"`    // what is wrong with the parts in the current store
+	Damage    string `json:"damage,omitempty"`    // damage to the parts in the current store
 	Unchecked string `json:"unchecked,omitempty"` // why the parts could not be read
 }
 
@@ -67,8 +69,9 @@ type Groups interface {
 // Manager manages the backups of one cluster. Its methods may be called concurrently.
 type Manager struct {
 	Groups Groups
-	Store  objstore.Conditional // required by CheckedBackups; lets DeleteBackup find backups that no group has a note of
-	Kick   func()               // makes this node's flusher act on the notes now
+	// Store is required by CheckedBackups. It lets DeleteBackup find backups that no group has a note of.
+	Store objstore.Conditional
+	Kick  func() // makes this node's flusher act on the notes now
 
 	links rpc.Caller
 	peers func() []string // nil on a standalone node
@@ -81,8 +84,9 @@ const (
 	// acts on the notes at its next checkpoint.
 	kickTimeout = time.Second
 
-	checkTimeout = 10 * time.Second // for all reads of CheckedBackups; less than the admin client waits
-	checksAtOnce = 4                // backups
+	// checkTimeout covers all reads of CheckedBackups. It is shorter than the admin client's timeout.
+	checkTimeout = 10 * time.Second
+	checksAtOnce = 4 // backups
 )
 
 // Join connects the Manager to the Managers of the other members. The peers function returns the ids of those members.
@@ -142,7 +146,8 @@ func (m *Manager) CheckedBackups(ctx context.Context) ([]Status, error) {
 	checks.SetLimit(checksAtOnce)
 	for i, s := range all {
 		if deletion.IsSaved(manifest.BackupID{Name: s.Name, Request: s.Request}) && !s.Deleted {
-			all[i].Groups = s.Of - s.Failed // one leader writes all parts, and the others may note them a day later
+			// One leader writes all parts, and the others may note them a day later.
+			all[i].Groups = s.Of - s.Failed
 		}
 		if all[i].Complete() {
 			checks.Go(func() error { m.checkParts(ctx, &all[i], damage); return nil })
@@ -177,7 +182,8 @@ func (m *Manager) checkParts(ctx context.Context, s *Status, damage []cold.Damag
 // summarize combines the groups' notes of one backup into its Status.
 func summarize(notes []cold.BackupNote, groups int) Status {
 	s := Status{Name: notes[0].Name, Request: notes[0].Request, Of: groups}
-	missing := make(map[string]int) // by first missing key, so that a note and a split's copy of it count only once
+	// Index by first missing key, so that a note and a split's copy of it count only once.
+	missing := make(map[string]int)
 	for _, note := range notes {
 		s.Deleted = s.Deleted || note.Gone
 		switch {

@@ -33,7 +33,8 @@ func (m *Manager) damageOf(ctx context.Context, parts []*manifest.BackupPart, da
 			if !needed[n.Key] {
 				continue
 			}
-			if _, err := n.Check(ctx, m.Store); cold.IsLost(err) { // the list may lag behind a repair
+			if _, err := n.Check(ctx, m.Store); cold.IsLost(err) {
+				// The list may lag behind a repair.
 				return "damaged: the object " + n.Key + " is missing or damaged", nil
 			}
 		}

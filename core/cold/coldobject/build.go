@@ -47,7 +47,7 @@ func Fitting(ranges []Range, limit int) []Range {
 type Object struct {
 	ID      ID
 	Parts   [][]byte // the object's content; shares memory with the ranges
-	Size    int64    // of the object, in bytes
+	Size    int64    // object size in bytes
 	Offsets []uint64 // for each range, its offset in the object's uncompressed payload
 
 	// Inputs of Compress.

@@ -142,7 +142,7 @@ var ErrRange = errors.New("malformed range")
 // CorruptionError says that an object does not hold what was written into it.
 type CorruptionError struct {
 	Object string // the object's key
-	Offset int64  // of the damaged part, in bytes from the object's beginning
+	Offset int64  // byte offset of the damaged part in the object
 	Err    error  // ErrChecksum, ErrTruncated or one that wraps ErrFormat
 }
 

@@ -90,7 +90,7 @@ func TestFindChoosesTheRightRange(t *testing.T) {
 	}
 	for _, row := range []struct {
 		name stream.Name
-		at   uint64 // in the object: v1/b has [0, 10) and [16, 20), v1/a [10, 13) and [13, 16)
+		at   uint64 // object offset; v1/b has [0, 10) and [16, 20), v1/a [10, 13) and [13, 16)
 		want string // incarnation and beginning of the range
 	}{
 		{"v1/b", 0, "1 10"}, {"v1/b", 9, "1 10"}, {"v1/b", 10, ""}, {"v1/b", 16, "1 30"}, {"v1/b", 19, "1 30"}, {"v1/b", 20, ""},

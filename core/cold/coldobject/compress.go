@@ -14,7 +14,7 @@ func (o *Object) Compress() {
 		return
 	}
 	c := compressor{id: o.ID}
-	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // parts[0] is reserved for the block table
+	parts, lengths := [][]byte{nil}, make([]int, len(o.blocks)) // parts[0] is for the block table
 	for i, block := range o.blocks {
 		o.job.Yield()
 		if packed := c.block(uint64(i), block[1:]); packed != nil {
@@ -84,7 +84,8 @@ func newEncoder() *zstd.Encoder {
 	encoder, err := zstd.NewWriter(nil,
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(BlockSize), zstd.WithSingleSegment(false),
 		zstd.WithEncoderCRC(false), zstd.WithEncoderConcurrency(1), zstd.WithLowerEncoderMem(true),
-		zstd.WithAllLitEntropyCompression(true)) // otherwise data without repetitions, such as the lengths in an index, is not compressed
+		// Without this option, data without repetitions, such as the lengths in an index, is not compressed.
+		zstd.WithAllLitEntropyCompression(true))
 	if err != nil {
 		panic("coldobject: the encoder's options are constants: " + err.Error())
 	}
@@ -121,6 +122,7 @@ func looksCompressible(payload [][]byte) bool {
 			seen[b]++
 		}
 	}
-	const ofRandom = sampleSize * (sampleSize - 1) / 2 / 256 // expected pairs in random data: 127, with a standard deviation of 11
+	// ofRandom is the expected number of pairs in random data: 127, with a standard deviation of 11.
+	const ofRandom = sampleSize * (sampleSize - 1) / 2 / 256
 	return pairs > ofRandom*3/2
 }

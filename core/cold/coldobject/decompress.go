@@ -37,7 +37,8 @@ func (d *decoder) decode(frame []byte, size int, buf []byte) ([]byte, error) {
 	}
 	content, err := d.zstd.DecodeAll(frame, buf[:0])
 	if err != nil {
-		return nil, fmt.Errorf("%w: zstd: %v", ErrFormat, err) // not wrapped, or callers could mistake it for an I/O error
+		// Do not wrap err, or callers could mistake it for an I/O error.
+		return nil, fmt.Errorf("%w: zstd: %v", ErrFormat, err)
 	}
 	if len(content) != size {
 		return nil, fmt.Errorf("%w: a frame has %d bytes instead of %d", ErrFormat, len(content), size)

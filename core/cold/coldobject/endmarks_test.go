@@ -11,7 +11,7 @@ func TestEndsAreFoundFromMarks(t *testing.T) {
 	const from = 1000
 	var ends []uint64
 	for end := uint64(from); len(ends) < 50_000; {
-		end += 1 + uint64(len(ends)%200) // of one and of two bytes
+		end += 1 + uint64(len(ends)%200) // lengths that encode to one or two bytes
 		ends = append(ends, end)
 	}
 	to := ends[len(ends)-1]

@@ -24,7 +24,7 @@ type footer struct {
 	data       uint64 // total uncompressed payload, in bytes
 	index      int    // bytes of the stored index
 	plainIndex int    // bytes of the index after decompression
-	indexSum   uint32 // of the stored index
+	indexSum   uint32 // checksum of the stored index
 }
 
 // plainSize returns the size that the whole object would have in the uncompressed format, version 2.

@@ -70,7 +70,7 @@ func (e Entry) After(from uint64) Entry {
 	if from > e.From {
 		ends := slices.Collect(e.Ends(from, e.To))
 		e.Offset, e.From = e.Offset+from-e.From, from
-		e.ends, _ = encodeEnds(from, e.To, ends) // cannot fail: the ends come from a validated index
+		e.ends, _ = encodeEnds(from, e.To, ends) // cannot fail: the index was validated
 		e.marks = nil
 	}
 	return e
@@ -79,7 +79,8 @@ func (e Entry) After(from uint64) Entry {
 // Before returns the entry without the bytes from the given stream position on.
 func (e Entry) Before(to uint64) Entry {
 	if to < e.To {
-		e.ends, _ = encodeEnds(e.From, to, slices.Collect(e.Ends(e.From, to))) // cannot fail, as in After
+		// This cannot fail: the ends come from a validated index.
+		e.ends, _ = encodeEnds(e.From, to, slices.Collect(e.Ends(e.From, to)))
 		e.To, e.marks = to, nil
 	}
 	return e

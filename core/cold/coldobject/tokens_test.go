@@ -44,7 +44,8 @@ func (r *response) chunk(token, more string) string {
 func tokenFormats() []tokenFormat {
 	return []tokenFormat{
 		{"ChatCompletion", func(r *response, token string) string { return r.chunk(token, "") }},
-		{"ChatCompletionPadded", func(r *response, token string) string { // random padding hides the token's length
+		{"ChatCompletionPadded", func(r *response, token string) string {
+			// Random padding hides the token's length.
 			return r.chunk(token, `,"obfuscation":"`+r.letters((64-len(token))%16)+`"`)
 		}},
 		{"ContentBlockDelta", func(_ *response, token string) string {

@@ -19,8 +19,9 @@ import (
 
 // Limits of one new object.
 const (
-	MaxBytes       = 64 << 20 // stream bytes, if there is memory for them
-	maxExtentBytes = 1 << 20  // approximate size, in bytes, of the flush command that records the object's ranges
+	MaxBytes = 64 << 20 // stream bytes, if there is memory for them
+	// maxExtentBytes is the approximate size, in bytes, of the flush command that records the object's ranges.
+	maxExtentBytes = 1 << 20
 )
 
 // View is a group's state at one moment.
@@ -49,7 +50,8 @@ func (c *Copy) To() uint64 { return c.Extents[len(c.Extents)-1].To }
 
 // Marks identifies the objects that a plan must treat specially.
 type Marks struct {
-	Stale      map[uint64]bool // objects with deleted bytes, whose live ranges must be copied out regardless of size
+	// Stale holds the objects with deleted bytes, whose live ranges must be copied out regardless of size.
+	Stale      map[uint64]bool
 	Unreadable map[uint64]bool // objects that are damaged or missing, and are skipped
 
 	// Size returns an object's uncompressed size. Plan uses it to find objects that consist mostly of unreferenced
@@ -240,8 +242,9 @@ func planEmptying(v View, objects map[uint64]bool, maxBytes int) []Copy {
 }
 
 const (
-	oneRead  = 8 << 20          // bytes that a reader gets with one request
-	fewReads = stream.FewRanges // a long-unused stream (see idle) may keep this many ranges, plus one per oneRead bytes
+	oneRead = 8 << 20 // bytes that a reader gets with one request
+	// fewReads is how many ranges a long-unused stream (see idle) may keep, plus one per oneRead bytes.
+	fewReads = stream.FewRanges
 )
 
 // planJoins plans copies for streams that are stored in many small ranges. Each copy joins adjacent ranges into one, so

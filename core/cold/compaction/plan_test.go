@@ -14,7 +14,7 @@ import (
 
 // group is the flushed part of a group, with objects that have no bytes.
 type group struct {
-	streams []*stream.Flushed // in the order of names; the ID is the index
+	streams []*stream.Flushed // sorted by name; the ID is the index
 	now     int64
 	objects uint64
 
@@ -104,9 +104,9 @@ func (g *group) compact(t *testing.T) {
 type writing struct {
 	flushes int
 	streams int
-	share   float64 // of the streams that are in a flush
-	size    float64 // of a typical piece, in bytes
-	spread  float64 // of sizes, as a power of ten
+	share   float64 // fraction of the streams that are in a flush
+	size    float64 // size of a typical piece, in bytes
+	spread  float64 // spread of sizes, as a power of ten
 	every   int     // flushes between two looks at the group
 }
 

@@ -22,8 +22,9 @@ type partID struct {
 
 // partNeeds is what the tables of a backup's part say.
 type partNeeds struct {
-	tables  digest  // a part can be replaced while the backup is written
-	objects numbers // its StreamObjects; of another group's part, only those that the inspected group has created
+	tables digest // a part can be replaced while the backup is written
+	// objects holds the part's StreamObjects. For another group's part, it holds only those that the inspected group has created.
+	objects numbers
 }
 
 // errUnread means that an inspection has no time left for the tables of a part.
@@ -130,7 +131,8 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 			bound = part.To // it also covers the objects shared with descendants
 		}
 		limit := bound
-		if err == nil && bound == math.MaxUint64 { // another group's bound is a last resort, since it may be of a lower term
+		if err == nil && bound == math.MaxUint64 {
+			// Another group's bound is a last resort, since it may be of a lower term.
 			limit = part.To
 		}
 		var found Backup
@@ -155,7 +157,8 @@ func (i *inspection) readBackup(ctx context.Context, id manifest.BackupID, group
 				i.keepNamed(&part.Root, objects, veto)
 			}
 			if own {
-				missing, _ := i.listing.missingOf(ctx, group, objects, part.Root.Keys()...) // an outage is no damage
+				// An outage does not count as damage.
+				missing, _ := i.listing.missingOf(ctx, group, objects, part.Root.Keys()...)
 				found = Backup{To: part.To, Damaged: len(missing) > 0 || i.needsDamaged(&part.Root, objects)}
 			}
 		}
@@ -210,7 +213,8 @@ func (i *inspection) needsOf(ctx context.Context, p partID, root *manifest.Root)
 	}
 	self, before := i.request.Group, i.reading
 	objects, err := i.needed(ctx, root, func(object uint64) bool { return p.group == self || coldobject.Of(p.group, object).Group == self })
-	if err != nil { // it does not use the allowance, or a damaged part could keep the others unread for ever
+	if err != nil {
+		// A failure does not use the allowance, or a damaged part could keep the others unread forever.
 		i.unreadable[p] = err
 		return nil, err
 	}

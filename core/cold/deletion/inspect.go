@@ -45,13 +45,15 @@ type Parts struct {
 
 // Findings are the result of an inspection.
 type Findings struct {
-	Missing []string                     // sorted keys of the objects that the state needs and the store lacks
-	Vetoes  map[string]Veto              // by the key of a candidate
+	// Missing holds the sorted keys of the objects that the state needs and the store lacks.
+	Missing []string
+	Vetoes  map[string]Veto              // by candidate key
 	Backups map[manifest.BackupID]Backup // except those that are being written or deleted
 
-	Complete  map[Parts]bool // whether each backup has the parts of all groups; no entry if one cannot be read
-	TableLost bool           // the group's root has a missing or damaged table
-	Corrupt   error          // the error of reading that table, if it was read
+	// Complete reports whether each backup has the parts of all groups; no entry if one cannot be read.
+	Complete  map[Parts]bool
+	TableLost bool  // the group's root has a missing or damaged table
+	Corrupt   error // the error of reading that table, if it was read
 	// Unfinished is true if the tables of some backups are left for the next inspection. Such a backup may have no entry
 	// in Backups, and the candidates that it may need are neither cleared nor vetoed.
 	Unfinished bool
@@ -61,7 +63,7 @@ type Findings struct {
 
 // Veto is the reason why an object must not be deleted.
 type Veto struct {
-	Group  uint32 // whose root or part needs the object, or cannot be read
+	Group  uint32 // the group whose root or part needs the object, or cannot be read
 	Backup string // the name, or "" for a root
 	// Known is true if the leader should have known of this reference. It need not know of a backup that is in progress or
 	// not in its state, or of another group's root, which may predate a restore.
@@ -103,11 +105,13 @@ type inspection struct {
 	listing   *listing
 	undecided map[string]coldobject.ID // the group's own candidates that have no veto so far
 
-	reading    time.Duration    // spent on tables
-	allowance  time.Duration    // the time that is left for the tables of backups
-	unreadable map[partID]error // why the tables of parts could not be read, in this pass or the one before
+	reading   time.Duration // spent on tables
+	allowance time.Duration // the time that is left for the tables of backups
+	// unreadable records why the tables of parts could not be read, in this pass or the one before.
+	unreadable map[partID]error
 
-	rootless bool // a group that may descend from this one has no checkpoint, so its needs are unknown
+	// rootless means that a group that may descend from this one has no checkpoint, so its needs are unknown.
+	rootless bool
 }
 
 // Inspect clears or vetoes each candidate, and looks for missing objects and damaged backups. It fails if the store
@@ -139,7 +143,8 @@ func (i *inspection) run(ctx context.Context) error {
 	i.found.Complete = make(map[Parts]bool)
 	for _, key := range r.Candidates {
 		i.found.cleared[key] = true
-		if id, ok := coldobject.ParseAnyKey(key); ok && id.Group == r.Group { // for another group's object, only the reference is released
+		if id, ok := coldobject.ParseAnyKey(key); ok && id.Group == r.Group {
+			// For another group's object, only the reference is released.
 			i.undecided[key] = id
 		}
 	}

@@ -39,7 +39,7 @@ func (n numbers) all() iter.Seq[uint64] {
 // references says how many ranges some rows of tables have in each object. It is immutable.
 type references struct {
 	objects numbers
-	ranges  []uint32 // in the order of objects; an object's index cannot list more
+	ranges  []uint32 // range counts, parallel to objects; an object's index cannot list more
 }
 
 func referencesOf(ranges map[uint64]uint32) references {
@@ -65,7 +65,7 @@ func (r references) all() iter.Seq2[uint64, uint32] {
 
 // Memory implements lru.Sized.
 func (r references) Memory() int {
-	const overhead = 256 // of an entry in the cache
+	const overhead = 256 // bytes per cache entry
 	return overhead + cap(r.objects.differences) + 4*len(r.ranges)
 }
 

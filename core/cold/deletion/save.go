@@ -21,7 +21,7 @@ import (
 const (
 	savedPrefix  = "before-loss-"
 	maxSaved     = 16              // saved backups; beyond this limit, only intact roots are saved
-	maxProbes    = 16              // at a time
+	maxProbes    = 16              // limit on concurrent probes
 	probeTimeout = 5 * time.Second // a checkpoint waits for its probes
 )
 
@@ -115,7 +115,8 @@ func (m Manifest) EndangeredWithoutRoot(ctx context.Context, group uint32, share
 	}
 	others, err := m.otherParts(ctx, group)
 	return err == nil && !slices.ContainsFunc(others, func(p *manifest.BackupPart) bool {
-		return m.covers(&p.Root, &manifest.Root{Group: group, Share: share}) // see EndangeredBySplit
+		// See EndangeredBySplit.
+		return m.covers(&p.Root, &manifest.Root{Group: group, Share: share})
 	}), err
 }
 
@@ -177,9 +178,10 @@ func (m Manifest) covers(root, descendant *manifest.Root) bool {
 type condition int
 
 const (
-	intact      condition = iota
-	unreachable           // only a former store or a peer may have one, and does not answer; this must not stop checkpoints
-	broken                // one is missing or damaged
+	intact condition = iota
+	// unreachable means that only a former store or a peer may have an object, and does not answer. This must not stop checkpoints.
+	unreachable
+	broken // one is missing or damaged
 )
 
 // conditionOf looks for objects in all stores. It fails if the current one does.
@@ -344,7 +346,8 @@ func (m Manifest) otherParts(ctx context.Context, except uint32) (parts []*manif
 			if part, err = m.placeholder(ctx, group); err != nil {
 				return nil, fmt.Errorf("group %d: %w", group, err)
 			}
-			if absent && int(group) >= m.Identity.Groups { // its parent's root may still have the streams
+			if absent && int(group) >= m.Identity.Groups {
+				// The parent's root may still have the streams.
 				part.BackupDamage = manifest.BackupDamage{}
 			}
 		}

@@ -15,7 +15,8 @@ import (
 // Shares alone do not prove that, because a restore from roots of different ages can leave a group with another half
 // than a split would. So a sibling's root must also have been whole, and have named none of the group's objects.
 type siblings struct {
-	full   int64 // manifest.Root.Full of the inspected group; after its next full checkpoint, all are checked again
+	// full is the inspected group's manifest.Root.Full. After its next full checkpoint, all siblings are checked again.
+	full   int64
 	groups map[uint32]bool
 }
 

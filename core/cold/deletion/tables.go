@@ -49,7 +49,8 @@ type digest [sha256.Size]byte
 
 type countKey struct {
 	tables digest
-	hidden bool // the count is of the rows that the last table hides in the others; otherwise there is only one table
+	// hidden means that the count is of the rows that the last table hides in the others; otherwise there is only one table.
+	hidden bool
 }
 
 // NewTableCache returns an empty cache. The pacer may be nil.
@@ -62,7 +63,7 @@ type stack struct {
 	store   objstore.Store
 	group   uint32
 	tables  []manifest.Table
-	digests []digest // of each table
+	digests []digest // one digest per table
 }
 
 func (m *Manifest) stackOf(root *manifest.Root) stack {
@@ -100,7 +101,8 @@ func (s stack) hiddenKey(table int) countKey { return countKey{s.slice(0, table+
 // needed returns those of a root's StreamObjects that matter. It does not check that the tables still exist.
 func (c *TableCache) needed(ctx context.Context, s stack, matters func(object uint64) bool) (objects []uint64, err error) {
 	defer func() {
-		for i := 0; manifest.IsLost(err) && i < len(s.tables); i++ { // so that no later answer overlooks the damage
+		for i := 0; manifest.IsLost(err) && i < len(s.tables); i++ {
+			// Make sure that no later answer overlooks the damage.
 			c.counts.Remove(s.ownKey(i))
 		}
 	}()
@@ -117,7 +119,8 @@ func (c *TableCache) needed(ctx context.Context, s stack, matters func(object ui
 			}
 		}
 	}
-	hidden, err := c.hidden(ctx, s.slice(oldest, len(s.tables))) // the older tables have no row that matters
+	// The older tables have no row that matters.
+	hidden, err := c.hidden(ctx, s.slice(oldest, len(s.tables)))
 	if err != nil {
 		return nil, err
 	}
@@ -204,7 +207,8 @@ func (c *TableCache) narrow(ctx context.Context, s stack, older int) ([]manifest
 	if !slices.ContainsFunc(s.tables[:older], func(t manifest.Table) bool { return len(t.Blocks) > maxGap }) {
 		return s.tables, nil
 	}
-	narrowed, taken := make([]manifest.Table, older), make([]int, older) // taken is the position after the last block
+	// taken holds the position after the last block.
+	narrowed, taken := make([]manifest.Table, older), make([]int, older)
 	err := c.scan(ctx, s, s.tables[older:], func(name string, _ []manifest.RowVersion) error {
 		for i, t := range s.tables[:older] {
 			block, from := t.BlockOf(name), taken[i]

@@ -88,7 +88,8 @@ func (i *IdentityLoader) Known() manifest.StoreIdentity {
 func IdentityEntry(id manifest.StoreIdentity) stream.MetadataSet {
 	value, err := json.Marshal(id)
 	if err != nil {
-		panic("fence: identity cannot be encoded: " + err.Error()) // it has strings and numbers only
+		// Unreachable: an identity has only strings and numbers.
+		panic("fence: identity cannot be encoded: " + err.Error())
 	}
 	return stream.MetadataSet{Key: IdentityKey, Value: value}
 }

@@ -51,9 +51,9 @@ type Finding int
 
 // The states of a local copy.
 const (
-	Intact  Finding = iota // it was intact, has been replaced, or has been deleted
-	Damaged                // it is damaged and was not replaced, but a good copy may exist
-	Lost                   // it is damaged, and all other copies together do not make a good one
+	Intact  Finding = iota // the copy was intact, has been replaced, or has been deleted
+	Damaged                // the copy is damaged and was not replaced, but a good one may exist
+	Lost                   // the copy is damaged, and all others together do not make a good one
 )
 
 // Store is a node's local store. A read with a context of objstore.Reread first checks the object, and heals it if it is
@@ -62,9 +62,9 @@ type Store struct {
 	objstore.Store
 	options  Options
 	count    Stats
-	fetching chan struct{} // has an element while copies are in memory
+	fetching chan struct{} // semaphore held while copies are in memory
 
-	life    context.Context // of attempts, which outlast the reads that began them
+	life    context.Context // context of attempts, which outlast the reads that began them
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
@@ -86,7 +86,7 @@ type outcome struct {
 	found Finding
 	// err is nil if reads can be answered: from a good copy, or from the best that the members have together.
 	err  error
-	held bool // that copy is not the local one, and was put into Store.held
+	held bool // reads use a copy that was put into Store.held, not the local one
 }
 
 // heldCopy is the latest copy that is better than the local one and was not stored: the disk refused it, or it still has damage.

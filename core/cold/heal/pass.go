@@ -19,7 +19,7 @@ const (
 type Pass struct {
 	Read, Of int // objects
 	Healed   int
-	Unhealed []string // the first keys of needed copies that are still damaged, unreadable or missing
+	Unhealed []string // first keys of needed copies that remain damaged, unreadable or missing
 	Done     bool
 	Err      error // why the pass has ended early
 }

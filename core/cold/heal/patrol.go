@@ -43,7 +43,7 @@ type PatrolOptions struct {
 	Objects objstore.Store // the node's own directory
 	Healer  *Store
 	FS      vfs.FS
-	File    string // of the cursor
+	File    string // path of the cursor file
 	Pacer   *pacer.Pacer
 	Log     *slog.Logger
 }
@@ -54,7 +54,7 @@ type Patrol struct {
 	count   PatrolStats
 	covered atomic.Pointer[time.Time] // cursor.Covered; nil before Run
 
-	mu     sync.Mutex // for CheckNow
+	mu     sync.Mutex // guards the state of CheckNow
 	runs   []string
 	pass   *Pass
 	cancel context.CancelFunc
@@ -66,7 +66,7 @@ type Patrol struct {
 
 // cursor is how far the patrol has got. Losing it only begins a new pass, so it has neither a version nor a checksum.
 type cursor struct {
-	Began time.Time `json:"began"`           // of the latest pass
+	Began time.Time `json:"began"`           // start of the latest pass
 	After string    `json:"after,omitempty"` // the last key that it has read
 	Done  bool      `json:"done,omitempty"`
 	// Covered is when the last complete pass began, or else the first pass. Every object has been read or written since.

@@ -18,8 +18,9 @@ import (
 // entry still offers the trimmed bytes. After a client publishes a stream snapshot for a closed stream, the entry looks
 // final but lacks that snapshot. The zero value is ready to use.
 type Endings struct {
-	mu   iolock.Mutex                           // status may read the index under it
-	root struct{ term, applied, newest uint64 } // the stored checkpoint; term is 0 if unknown; newest is its e.known
+	mu iolock.Mutex // status may read the index under it
+	// root describes the stored checkpoint. Its term is 0 if unknown, and newest is its e.known.
+	root struct{ term, applied, newest uint64 }
 
 	list       []ended // oldest first
 	bytes      int     // upper bound on the encoded size of e.list in a heartbeat
@@ -28,10 +29,12 @@ type Endings struct {
 	// The remaining fields describe the last cut, that is, the frozen state from which the newest checkpoint is
 	// written. That checkpoint may still be in progress, whereas e.root describes one that is already in the object
 	// store.
-	beforeCut          int    // number of leading elements of e.list that ended before the cut
-	newest             uint64 // highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking
-	known              uint64 // e.newest, or 0 if the cut has pending forks, which become visible only later
-	incompleteSinceCut bool   // e.list lacks some streams that ended since the cut
+	beforeCut int // number of leading elements of e.list that ended before the cut
+	// newest is the highest incarnation in the cut; newer streams are not tracked, so 0 disables tracking.
+	newest uint64
+	// known is e.newest, or 0 if the cut has pending forks, which become visible only later.
+	known              uint64
+	incompleteSinceCut bool // e.list lacks some streams that ended since the cut
 }
 
 // ended identifies a deleted or expired stream by its name and incarnation (a number that is higher for newer streams).
@@ -133,7 +136,8 @@ func (e *Endings) Reset() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.root.term, e.newest, e.list, e.beforeCut, e.bytes = 0, 0, nil, 0, 0
-	e.incompleteSinceCut = true // so that e.list stays incomplete if a checkpoint begun before Reset is published
+	// Keep e.list incomplete if a checkpoint begun before Reset is published.
+	e.incompleteSinceCut = true
 }
 
 // overflowed reports whether e.list lacks some of the streams that have ended since the last checkpoint. That happens,
@@ -168,7 +172,8 @@ func (e *Endings) status(m *stream.Machine, term uint64, now int64) (s manifest.
 	for name, id := range newest {
 		info, err := m.Stat(name, now)
 		if err == nil && info.CurrentIncarnation() <= id || errors.Is(err, stream.ErrMoved) {
-			continue // the stream is live again (its expiry was undone), or a split has moved it and its new group reports it
+			// The stream is live again (its expiry was undone), or a split has moved it and its new group reports it.
+			continue
 		}
 		s.Ended = append(s.Ended, manifest.Ended{
 			Name: string(name), ID: id, Kept: errors.Is(err, stream.ErrGone), Again: err == nil, Replaced: err == nil,

@@ -204,7 +204,8 @@ func confirm(ctx context.Context, g Group) (s manifest.GroupStatus) {
 	}
 	g.View(func(m *stream.Machine, now int64) { s = g.Endings().status(m, term, now) })
 	if s.Term != 0 {
-		if head := g.Lineage().Head(); head.Term == term { // otherwise head.Last belongs to another leader's term
+		// If the terms differ, head.Last belongs to another leader's term.
+		if head := g.Lineage().Head(); head.Term == term {
 			s.Confirmed = head.Last
 		}
 		s.Saved = g.Saved()

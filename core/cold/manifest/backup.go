@@ -21,8 +21,9 @@ const BackupsPrefix = "backups/"
 // BackupID identifies a backup by its name and by the request that created it. A name can be reused, but a request's id
 // is unique. So a delayed write or deletion for an earlier backup cannot affect a new backup with the same name.
 type BackupID struct {
-	Name    string `json:"name"`
-	Request string `json:"request"` // unique id of the request; begins with a timestamp, such as 20261222T160512Z
+	Name string `json:"name"`
+	// Request is the unique id of the request. It begins with a timestamp, such as 20261222T160512Z.
+	Request string `json:"request"`
 }
 
 // RequestTime is the layout of the time with which a BackupID.Request begins.
@@ -153,7 +154,8 @@ func ReadBackupParts(ctx context.Context, b objstore.Conditional, id BackupID) (
 		}
 	}
 	errs := make([]error, len(groups))
-	all, failed := errgroup.WithContext(context.Background()) // stops the loop but cancels no read, so the lowest group's error wins
+	// A failure stops the loop but cancels no read, so the lowest group's error wins.
+	all, failed := errgroup.WithContext(context.Background())
 	all.SetLimit(partsAtOnce)
 	for i := 0; i < len(groups) && failed.Err() == nil; i++ {
 		all.Go(func() (err error) {

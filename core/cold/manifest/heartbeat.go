@@ -29,13 +29,15 @@ const MaxHeartbeat = 4 << 20
 // Heartbeat holds the latest status that each group's leader has confirmed. The leader of group 0 rewrites it every few
 // seconds.
 type Heartbeat struct {
-	Store  string        `json:"store"`
-	Epoch  uint64        `json:"epoch"`
-	Term   uint64        `json:"term"`   // term in which the writer leads group 0
-	Nonce  string        `json:"nonce"`  // random: lets a writer recognize its own heartbeat after a lost response
+	Store string `json:"store"`
+	Epoch uint64 `json:"epoch"`
+	Term  uint64 `json:"term"` // term in which the writer leads group 0
+	// Nonce is random. It lets a writer recognize its own heartbeat after a lost response.
+	Nonce  string        `json:"nonce"`
 	Groups []GroupStatus `json:"groups"` // indexed by group number
 
-	FeatureVersion uint64 `json:"level,omitempty"` // the cluster's feature version; 0 if release 0.3 or earlier wrote the heartbeat
+	// FeatureVersion is the cluster's feature version; 0 if release 0.3 or earlier wrote the heartbeat.
+	FeatureVersion uint64 `json:"level,omitempty"`
 
 	// Buckets has the settings that change what reads return (namespace.Reading), for every bucket by name. It is absent
 	// below feature version 4.
@@ -44,13 +46,16 @@ type Heartbeat struct {
 
 // GroupStatus is the status of a group, as confirmed by its leader.
 type GroupStatus struct {
-	Term    uint64  `json:"term"`            // term of the current root; 0 if the group's status is unknown
-	Applied uint64  `json:"applied"`         // log index of the current root
-	Age     int64   `json:"age"`             // milliseconds from the leader's report to the write's start; may be too high
-	New     bool    `json:"new,omitempty"`   // the group may have streams that the root's checkpoint lacks
-	Ended   []Ended `json:"ended,omitempty"` // streams of the root that have since been deleted or changed
+	Term    uint64 `json:"term"`    // current root's term; 0 if the status is unknown
+	Applied uint64 `json:"applied"` // log index of the current root
+	// Age is the time in milliseconds from the leader's report to the write's start. It may be too high.
+	Age int64 `json:"age"`
+	// New means that the group may have streams that the root's checkpoint lacks.
+	New bool `json:"new,omitempty"`
+	// Ended lists the streams of the root that have since been deleted or changed.
+	Ended []Ended `json:"ended,omitempty"`
 
-	Share *slot.Share `json:"share,omitempty"` // the slots that the group owns; see StoreIdentity.ShareOf
+	Share *slot.Share `json:"share,omitempty"` // the group's slots; see StoreIdentity.ShareOf
 
 	// Confirmed is the log index up to which the leader had applied commands when it reported this status. A starting
 	// node uses it to detect a disk rollback: if the group's current log ends before this index, commands were
@@ -72,10 +77,12 @@ type GroupStatus struct {
 //
 // If only the entry is outdated, ID is the incarnation of the live stream.
 type Ended struct {
-	Name  string `json:"name"`
-	ID    uint64 `json:"id"`              // an incarnation; see above
-	Kept  bool   `json:"kept,omitempty"`  // soft-deleted: forks still read the stream, so its name cannot be reused
-	Again bool   `json:"again,omitempty"` // the name has a new stream, or the root's entry is outdated; readers must ask a node
+	Name string `json:"name"`
+	ID   uint64 `json:"id"` // an incarnation; see above
+	// Kept means that the stream is soft-deleted: forks still read the stream, so its name cannot be reused.
+	Kept bool `json:"kept,omitempty"`
+	// Again means that the name has a new stream, or the root's entry is outdated; readers must ask a node.
+	Again bool `json:"again,omitempty"`
 
 	// Replaced distinguishes the two cases in which the Again field is true:
 	//   - If Replaced is true, the incarnation was deleted or has expired, and a new stream has the same name.
@@ -121,7 +128,7 @@ func (h *Heartbeat) encode() ([]byte, error) {
 // HeartbeatWriter rewrites a store's heartbeat while its node leads group 0. It is not safe for concurrent use.
 type HeartbeatWriter struct {
 	FeatureVersion uint64           // the feature version to put in the next heartbeat
-	Buckets        map[string]uint8 // likewise; nil repeats those of the previous one
+	Buckets        map[string]uint8 // buckets of the next heartbeat; nil repeats the previous ones
 
 	objects objstore.Conditional
 	store   StoreIdentity

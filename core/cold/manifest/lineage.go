@@ -11,7 +11,7 @@ import (
 // data directory can write different commands at the same term and index. The IDs of their spans still differ.
 type Span struct {
 	Term  uint64 `json:"term"`
-	ID    string `json:"id"`    // random; empty for the part of the log before the first recorded leadership
+	ID    string `json:"id"`    // random; empty for the log before the first recorded leadership
 	First uint64 `json:"first"` // index of the command that recorded the span
 	Last  uint64 `json:"last"`  // index of the span's last command
 	// Pinned keeps the span in the lineage when Extend drops old spans. CheckRoot accepts a root only if the lineage

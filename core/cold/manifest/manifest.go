@@ -190,10 +190,12 @@ const maxConflicts = 8
 
 // replacement is a conditional write of a document, with retries.
 type replacement struct {
-	nonce  string                 // random, stored in the document: identifies this write if its response is lost
+	// nonce is a random value stored in the document. It identifies this write if the response is lost.
+	nonce  string
 	encode func() ([]byte, error) // encodes the document for each attempt
 	put    func(data []byte) error
-	reload func() (nonce string, err error) // returns the stored document's nonce; an error ends the attempts
+	// reload returns the stored document's nonce. An error ends the attempts.
+	reload func() (nonce string, err error)
 }
 
 // run writes the document, and retries after conflicts. After an error, the write may or may not have taken effect.

@@ -18,8 +18,8 @@ func TestEachSlotHasAnOwnerWhileGroupsSplit(t *testing.T) {
 	split := manifest.GroupStatus{Term: 2, Applied: 20, Share: &kept}
 	for _, step := range []struct {
 		said    []manifest.GroupStatus
-		owner   uint32 // of a slot that moves
-		applied uint64 // of the old group's status
+		owner   uint32 // owner of a slot that moves
+		applied uint64 // applied index in the old group's status
 		version string
 	}{
 		{[]manifest.GroupStatus{{Term: 1}, {Term: 1, Applied: 10}}, 1, 10, `{"version":1,`},

@@ -221,7 +221,7 @@ type cursor struct {
 	objects objstore.Store
 	reader  *coldobject.Reader
 	group   uint32
-	blocks  []Block // not read yet
+	blocks  []Block // blocks not read yet
 	done    bool
 }
 

@@ -19,20 +19,25 @@ const MaxRoot = 16 << 20
 
 // Root describes one checkpoint of a group. A Writer fills in Store, Epoch, Group, Term and Nonce.
 type Root struct {
-	Store    string  `json:"store"`
-	Epoch    uint64  `json:"epoch"`
-	Group    uint32  `json:"group"`
-	Term     uint64  `json:"term"`           // of the leader that wrote the root
-	Nonce    string  `json:"nonce"`          // random: lets a writer recognize its own root after a lost response
-	Applied  uint64  `json:"applied"`        // log index of the checkpoint; 0 if there is none in this StoreIdentity.Epoch
-	Cut      int64   `json:"cut"`            // time of the checkpoint's last successful command, in Unix milliseconds
-	State    []byte  `json:"state"`          // the group's state other than its streams
-	Metadata uint64  `json:"metadata"`       // number of the object with metadata entries, 0 for none
-	Tables   []Table `json:"tables"`         // a full table, then delta tables, oldest first
-	Full     int64   `json:"full,omitempty"` // when the first table was written, in Unix milliseconds; 0 if unknown
-	Streams  int     `json:"streams"`        // number of streams; informational
+	Store string `json:"store"`
+	Epoch uint64 `json:"epoch"`
+	Group uint32 `json:"group"`
+	Term  uint64 `json:"term"` // Raft term of the leader that wrote the root
+	// Nonce is random. It lets a writer recognize its own root after a lost response.
+	Nonce string `json:"nonce"`
+	// Applied is the log index of the checkpoint; 0 if there is none in this StoreIdentity.Epoch.
+	Applied uint64 `json:"applied"`
+	// Cut is the time of the checkpoint's last successful command, in Unix milliseconds.
+	Cut      int64   `json:"cut"`
+	State    []byte  `json:"state"`    // the group's state other than its streams
+	Metadata uint64  `json:"metadata"` // number of the metadata object; 0 for none
+	Tables   []Table `json:"tables"`   // a full table, then delta tables, oldest first
+	// Full is when the first table was written, in Unix milliseconds; 0 if unknown.
+	Full    int64 `json:"full,omitempty"`
+	Streams int   `json:"streams"` // number of streams; informational
 
-	Share *slot.Share `json:"share,omitempty"` // the group's slots at the checkpoint; see StoreIdentity.ShareOf
+	// Share holds the group's slots at the checkpoint; see StoreIdentity.ShareOf.
+	Share *slot.Share `json:"share,omitempty"`
 
 	// Lineage is the group's lineage at the time when the root was written. It may therefore extend to a later log
 	// index than the checkpoint (Applied). A Writer fills it in. Older releases that do not know this field ignore it,
@@ -259,7 +264,8 @@ func (w *Writer) reload(ctx context.Context) error {
 		if r.Applied != 0 {
 			r.Earlier = &Checkpoint{Epoch: r.Epoch, Term: r.Term, Applied: r.Applied, Lineage: r.Lineage}
 		}
-		r.Applied, r.Lineage = 0, nil // both describe the earlier epoch's Raft log, so they mean nothing in this epoch
+		// Both fields describe the earlier epoch's Raft log, so they mean nothing in this epoch.
+		r.Applied, r.Lineage = 0, nil
 	} else if w.lineage != nil {
 		if err := w.lineage().CheckRoot(r); err != nil {
 			return err

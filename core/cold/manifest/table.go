@@ -19,9 +19,10 @@ type Table struct {
 
 // Block is a part of a table, in a cold object of the group.
 type Block struct {
-	First  string // sorts at or before the block's first name, and after all names in earlier blocks
+	// First sorts at or before the block's first name, and after all names in earlier blocks.
+	First  string
 	Object uint64 // number of the object
-	Offset uint64 // in the object's uncompressed payload
+	Offset uint64 // offset in the object's uncompressed payload
 	Length uint32 // bytes, at least 1
 }
 
@@ -63,7 +64,7 @@ type (
 	}
 	run struct {
 		Object  uint64   `json:"object"`
-		Offset  uint64   `json:"offset"` // of the first block
+		Offset  uint64   `json:"offset"` // offset of the first block
 		Lengths []uint32 `json:"lengths"`
 		Firsts  []string `json:"firsts"`
 	}
@@ -133,7 +134,7 @@ type TableWriter struct {
 	table  Table
 	open   bool // the last block accepts more entries
 	last   string
-	listed int // about how many bytes the root takes for all blocks so far
+	listed int // approximate bytes that all blocks so far take in the root
 }
 
 // Add appends a copy of a stream's entry; a nil entry is a tombstone. Names must be valid UTF-8 and in strictly

@@ -13,9 +13,9 @@ const MaxRun = 64
 // Checked is one member's progress with a Check.
 type Checked struct {
 	Node   string `json:"node"`
-	Silent bool   `json:"silent,omitempty"` // it did not answer
+	Silent bool   `json:"silent,omitempty"` // the member did not answer
 	Done   bool   `json:"done,omitempty"`
-	Error  string `json:"error,omitempty"` // why it has ended early
+	Error  string `json:"error,omitempty"` // why the check ended early
 
 	Read   int `json:"read"` // objects
 	Of     int `json:"of"`

@@ -64,7 +64,7 @@ var (
 
 // Limits of a request, in bytes.
 const (
-	MaxObject  = 96 << 20 // of Put
+	MaxObject  = 96 << 20 // size limit for Put, in bytes
 	MaxReplace = 16 << 20 // see Replacement.Size; a longer range is sent in parts, in order
 	MaxRead    = 8 << 20
 )
@@ -110,7 +110,7 @@ type Query struct {
 type ObjectPage struct {
 	Objects []Object       `json:"objects"`
 	Next    string         `json:"next,omitempty"` // "" on the last page
-	Origin  *search.Origin `json:"origin"`         // of the group's state
+	Origin  *search.Origin `json:"origin"`         // origin of the group's state
 	// RootLost is true if the group's root is missing. Finish writes a new one.
 	RootLost bool `json:"root_lost,omitempty"`
 	// Needed has those of the query's suspects that the group needs, whether or not they are intact.
@@ -120,21 +120,22 @@ type ObjectPage struct {
 // Object is a cold object, an object with metadata entries, or a backup's part. After a split, several groups may list it.
 type Object struct {
 	Key     string `json:"key"`
-	Size    int64  `json:"size,omitempty"`    // as it was written; 0 if the state does not know it
-	Damaged bool   `json:"damaged,omitempty"` // otherwise it is missing
+	Size    int64  `json:"size,omitempty"`    // size as written; 0 if the state does not know it
+	Damaged bool   `json:"damaged,omitempty"` // false means that the object is missing
 	// Unreachable says that a member which does not answer may still have a good copy.
 	Unreachable bool `json:"unreachable,omitempty"`
 
 	// The remaining fields say what needs the object.
-	Bytes   int64    `json:"bytes,omitempty"`   // of the group's streams
-	Root    bool     `json:"root,omitempty"`    // it has tables or metadata entries of the root, which Finish can write anew
+	Bytes int64 `json:"bytes,omitempty"` // bytes of the group's streams
+	// Root means that the object has tables or metadata entries of the root, which Finish can rewrite.
+	Root    bool     `json:"root,omitempty"`
 	Backups []string `json:"backups,omitempty"` // names
 }
 
 // RangePage lists ranges by stream and position. A stream's ranges are all on one page.
 type RangePage struct {
 	Ranges []Range        `json:"ranges"`
-	Origin *search.Origin `json:"origin"`         // the Origin of each range, which is left out there
+	Origin *search.Origin `json:"origin"`         // shared by all ranges, which omit their own
 	Next   string         `json:"next,omitempty"` // "" on the last page
 }
 
@@ -171,7 +172,7 @@ type Read struct {
 
 // Part is the result of a Read.
 type Part struct {
-	Size int64  `json:"size"`           // of the whole object
+	Size int64  `json:"size"`           // size of the whole object
 	Data []byte `json:"data,omitempty"` // shorter than asked at the object's end
 }
 
@@ -204,11 +205,12 @@ func (r StreamRead) Stream() *search.Stream {
 
 // Replacement has bytes of a stream, beginning at From. They may be any part of a Range, or of adjacent ones.
 type Replacement struct {
-	Name string   `json:"name"`
-	ID   uint64   `json:"id"`
-	From uint64   `json:"from"`
-	Data []byte   `json:"data"`
-	Ends []uint64 `json:"ends,omitempty"` // the positions in (From, From+len(Data)] at which records end, ascending
+	Name string `json:"name"`
+	ID   uint64 `json:"id"`
+	From uint64 `json:"from"`
+	Data []byte `json:"data"`
+	// Ends lists the positions in (From, From+len(Data)] at which records end, ascending.
+	Ends []uint64 `json:"ends,omitempty"`
 }
 
 // Size returns how much of MaxReplace a replacement takes.

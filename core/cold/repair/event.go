@@ -12,15 +12,15 @@ const (
 	Rebuilt                 // bytes of a stream: Span, Bytes, Source
 	Renewed                 // a document that the cluster writes anew: Key
 	Rejected                // a copy that was not taken: Key, Source, Err
-	Waiting                 // for a cluster that fails for now: Err
+	Waiting                 // the run waits for a cluster that is failing for now: Err
 	LostBytes               // Span, Bytes, Key
 	LostObject              // an object or document that more than streams need: Key, Backups
 	Unpredicted             // a dry run cannot see the objects that this one names: Key, Backups
 	Searched                // Source, and Err if some of it could not be read
 	NotSearched             // Source, Err
 	NotNeeded               // a suspect that no group needs: Key
-	Empty                   // in place of Searched, for a source that the cluster has not used: Source
-	Unproven                // a source has bytes at the positions of lost ones, but no proof: Source
+	Empty                   // replaces Searched for a source that the cluster never used: Source
+	Unproven                // a source has bytes at the lost positions, but no proof: Source
 )
 
 // Event is something that a run reports.
@@ -42,7 +42,7 @@ type Span struct{ Name, From, To string }
 // Summary adds up the events of a run.
 type Summary struct {
 	Objects     int   // put back
-	Bytes       int64 // of streams, in new objects
+	Bytes       int64 // stream bytes moved to new objects
 	LostBytes   int64
 	LostObjects int
 	Unread      int // sources that could not be read, or not completely

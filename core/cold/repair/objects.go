@@ -151,7 +151,8 @@ func (g *group) putBack(ctx context.Context, f *finder, origin *search.Origin, o
 	for i, place := range f.places {
 		stored, err := place.Store.Stat(ctx, o.Key)
 		if err == nil && o.Size != 0 && stored.Size != o.Size {
-			noteNamesake(place, o.Key) // if it is only truncated, it has no index for a search either
+			// If the object is only truncated, it has no index for a search either.
+			noteNamesake(place, o.Key)
 			continue
 		}
 		if errors.Is(err, objstore.ErrNotFound) || err == nil && stored.Size > MaxObject {

@@ -87,10 +87,10 @@ func (g *group) rebuild(ctx context.Context, ranges []Range) error {
 type rebuilder struct {
 	*group
 	rebuilt, lost spans
-	damaged       map[string]bool // in a dry run
+	damaged       map[string]bool // whether each object is damaged; set only in a dry run
 
 	request []Replacement
-	origins []origin // of each replacement
+	origins []origin // origin of each replacement
 	size    int
 }
 

@@ -22,8 +22,8 @@ import (
 
 const (
 	groupsAtOnce  = 4
-	objectsAtOnce = 8         // of each group
-	bytesAtOnce   = 128 << 20 // of whole objects in memory
+	objectsAtOnce = 8         // limit per group
+	bytesAtOnce   = 128 << 20 // limit on the bytes of whole objects in memory
 	// maxRounds limits how often a run starts over because it has repaired something, and
 	// something is still lacking. Repaired bytes can prove others, and splits move streams.
 	maxRounds = 4
@@ -48,10 +48,10 @@ type Options struct {
 
 // Progress counts the work of a run, and may be read during it.
 type Progress struct {
-	Groups, GroupsDone atomic.Int64 // of the current round
+	Groups, GroupsDone atomic.Int64 // counts for the current round
 	Lacking            atomic.Int64 // objects that the round has listed
 	Objects            atomic.Int64 // put back
-	Bytes              atomic.Int64 // of streams, moved to new objects
+	Bytes              atomic.Int64 // stream bytes moved to new objects
 	Read               atomic.Int64 // bytes from the sources
 }
 
@@ -90,7 +90,8 @@ func Run(ctx context.Context, c Cluster, o Options) (Summary, error) {
 	} else if err == nil {
 		err = r.repair(ctx, d.Groups)
 	}
-	if err == nil && !r.summary.lacks() && r.summary.Unpredicted == 0 { // a lost table hides what it needs
+	if err == nil && !r.summary.lacks() && r.summary.Unpredicted == 0 {
+		// A lost table hides what it needs.
 		r.reportUnneeded()
 	}
 	r.sources.describe(r.report, r.summary.LostBytes > 0)

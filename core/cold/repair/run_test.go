@@ -43,10 +43,10 @@ type cluster struct {
 	changes  int
 	calls    int
 	fail     func(call int) error
-	forgets  bool // it acknowledges objects, and still lacks them
+	forgets  bool // the cluster acknowledges objects, and still lacks them
 	finished error
-	sized    bool // it knows the sizes of its objects
-	refuses  bool // it finds that no copy fits
+	sized    bool // the cluster knows the sizes of its objects
+	refuses  bool // the cluster finds that no copy fits
 }
 
 func newCluster(t *testing.T, objects int) *cluster {

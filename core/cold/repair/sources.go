@@ -19,13 +19,13 @@ import (
 // Source is where a run looks for copies.
 type Source struct {
 	Name   string
-	Stores []objstore.Store // are only read
+	Stores []objstore.Store // never written to
 	// Versions says that the objects are from different times. There is a store for each version of a key.
 	Versions    bool
 	Own         bool              // see search.Place
 	SameCluster bool              // see search.Place
 	Replicas    []*search.Replica // see search.Place
-	Err         error             // why it could not be opened
+	Err         error             // why the source could not be opened
 }
 
 // maxFailures is the number of failed reads in a row after which a source is given up.
@@ -49,14 +49,15 @@ type sources struct {
 // source is a Source with its failures.
 type source struct {
 	Source
-	progress  *Progress
-	namesakes sync.Map // of storedKey: the copies that contradict what the cluster knows of their keys
+	progress *Progress
+	// namesakes holds the storedKey of each copy that contradicts what the cluster knows of its key.
+	namesakes sync.Map
 	empty     bool
 	unproven  atomic.Bool // see search.Place
 
 	mu       sync.Mutex
 	failure  error // the first one, or the one for which it was given up
-	failures int   // in a row
+	failures int   // consecutive failures
 	givenUp  bool
 }
 
@@ -208,7 +209,7 @@ func (s *source) fail(err error, giveUp bool) bool {
 type watched struct {
 	objstore.Store
 	source *source
-	number int // in source.Stores
+	number int // index in source.Stores
 }
 
 // noteNamesake keeps the search from taking parts of a copy by its key, after the whole copy has been turned down.

@@ -24,10 +24,11 @@ type verdict struct {
 
 // attempt is one way to fill a stream up to a position.
 type attempt struct {
-	state    stream.DigestCheck
-	last     *step
-	changes  int  // how often it has gone over to other bytes than those of the object before
-	presumed bool // it begins in a state of the stream, and has only bytes that have another proof
+	state   stream.DigestCheck
+	last    *step
+	changes int // number of switches to bytes other than those of the previous object
+	// presumed means that the attempt begins in a state of the stream, and has only bytes that have another proof.
+	presumed bool
 }
 
 // step is an element of an attempt's list, newest first: bytes that it has hashed, or a witness whose digest it had.
@@ -51,7 +52,7 @@ type hashing struct {
 	t        *target
 	ranges   []*stored  // sorted by position
 	presumed []claim    // what other proofs claim
-	marks    []*witness // with a comparable digest, sorted by tail
+	marks    []*witness // witnesses with a comparable digest, sorted by tail
 }
 
 // checkDigest returns what the digest proves of some ranges of a stream. presumed are the claims of the other proofs.

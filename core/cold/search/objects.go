@@ -30,7 +30,7 @@ type objectKey struct {
 type stored struct {
 	objectKey
 	entry     coldobject.Entry
-	payload   uint64 // of the object, in bytes
+	payload   uint64 // payload size of the object, in bytes
 	contested bool   // see survey.contested
 }
 

@@ -12,7 +12,7 @@ import (
 // Origin identifies the history of a group's state.
 type Origin struct {
 	Store  string `json:"store,omitempty"`  // see manifest.StoreIdentity; "" if unknown
-	Parent string `json:"parent,omitempty"` // likewise
+	Parent string `json:"parent,omitempty"` // see manifest.StoreIdentity; "" if unknown
 	// Logs has the group's own lineage, and those of the logs that its state continues: its parents' in splits, and those
 	// from before restores. One that is left out only proves less.
 	Logs []Log `json:"logs,omitempty"`

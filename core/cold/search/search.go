@@ -87,7 +87,7 @@ type query struct {
 	byName  map[stream.Name][]*target
 	chunks  chunks
 	indexed map[objectKey]bool // the objects whose indexes locate has read
-	memory  int                // of the targets' ranges
+	memory  int                // memory used by the targets' ranges
 	scanned *once[struct{}]
 }
 
@@ -100,11 +100,11 @@ type target struct {
 	extents   []extent // where the state has the wanted bytes
 	witnesses []*witness
 	unflushed []unflushed
-	located   []*stored // its ranges in the objects that the state or a witness names
-	scanned   []*stored // its ranges in all other objects, after query.scan
-	claims    []claim   // about located
+	located   []*stored // ranges in the objects that the state or a witness names
+	scanned   []*stored // ranges in all other objects, set by query.scan
+	claims    []claim   // claims about the located ranges
 
-	first, second *once[*verdict] // of its digest, without and with scanned
+	first, second *once[*verdict] // digest verdicts, without and with the scanned ranges
 }
 
 // claim says that a part of a stored range has the wanted bytes.

@@ -27,8 +27,9 @@ type survey struct {
 	checkpoints []*checkpoint
 	leaders     map[leadership][]string // the IDs of the spans that its checkpoints name
 	reader      *coldobject.Reader
-	rivals      []objstore.Store // if it is Mixed: the other places that may have an object of the state
-	contests    sync.Map         // see contested
+	// rivals lists, for a Mixed place, the other places that may have an object of the state.
+	rivals   []objstore.Store
+	contests sync.Map // see contested
 }
 
 // listed is an object with its stored size.
@@ -149,7 +150,8 @@ func LineageIn(root *manifest.Root, state *stream.Machine) (l manifest.Lineage) 
 		return root.Lineage
 	}
 	value, _ := state.Metadata(group.LineageKey)
-	if json.Unmarshal(value, &l) != nil || l.Head().Term != root.Term { // a leader of release 0.2 records no span
+	if json.Unmarshal(value, &l) != nil || l.Head().Term != root.Term {
+		// A leader of release 0.2 records no span.
 		return nil
 	}
 	return l.At(max(root.Applied, l.Head().First))

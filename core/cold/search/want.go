@@ -22,12 +22,13 @@ type Stream struct {
 	Origin  *Origin               `json:"origin,omitempty"`
 	Group   uint32                `json:"group"`
 	Name    stream.Name           `json:"name"`
-	ID      uint64                `json:"id"` // its incarnation
+	ID      uint64                `json:"id"` // the stream's incarnation
 	Created int64                 `json:"created"`
 	JSON    bool                  `json:"json,omitempty"`
 	History *stream.OffsetHistory `json:"history,omitempty"`
 	Tail    uint64                `json:"tail"`
-	Digest  []byte                `json:"digest,omitempty"` // of the bytes up to Tail; see stream.Digest.MarshalBinary
+	// Digest is the digest of the bytes up to Tail; see stream.Digest.MarshalBinary.
+	Digest []byte `json:"digest,omitempty"`
 }
 
 // NewStream describes a stream of a group. info is from stream.Snapshot.Info, or from a plan.
@@ -54,8 +55,8 @@ type Want struct {
 	Stream
 	From   uint64        `json:"from"`
 	To     uint64        `json:"to"`
-	Object coldobject.ID `json:"object"` // where the state has them
-	Offset uint64        `json:"offset"` // of the byte at From, in the object's payload
+	Object coldobject.ID `json:"object"` // the object in which the state has the bytes
+	Offset uint64        `json:"offset"` // offset of the byte at From in the object's payload
 }
 
 // Want returns the want for the bytes [from, to), which begin at an offset of an object.
@@ -66,7 +67,7 @@ func (s Stream) Want(from, to uint64, object coldobject.ID, offset uint64) Want 
 // Place is a store to search. It may have roots, backups and an identity, or only cold objects.
 // If its List yields errors.ErrUnsupported, only the objects that a state or a checkpoint names are read.
 type Place struct {
-	Name  string // for reports
+	Name  string // name used in reports
 	Store objstore.Store
 	// Own says that the cluster itself has used the store: it is its current or a former store, their old versions, or a
 	// node's directory. Such a place needs no identity.
@@ -105,7 +106,7 @@ type Found struct {
 	Ends     []uint64 // the positions in (From, To] at which records end, ascending
 	Proof    Proof
 	Place    string // see Place.Name
-	Key      string // of the object that had the bytes
+	Key      string // key of the object that had the bytes
 }
 
 // ReadFunc returns the bytes [from, to) of a stream as the state has them, unflushed ones too. It is asked for at most

@@ -19,9 +19,9 @@ type witness struct {
 	place   *survey
 	tail    uint64
 	digest  *stream.Digest // nil if it has none
-	offsets uint64         // up to this position, it has the wanted offsets
+	offsets uint64         // position up to which the witness has the wanted offsets
 	ours    bool           // its checkpoint shares a log with the origin
-	extents []extent       // those with wanted bytes, or beyond the wanted stream's tail
+	extents []extent       // extents with wanted bytes, or beyond the wanted stream's tail
 }
 
 // extent says that an object has the bytes [from, to) of a stream at an offset.

@@ -156,7 +156,7 @@ func (f *Folder) hasWork(g *replica.Group, info *stream.Info) bool {
 
 // trimRequest is a trim by a bucket's settings.
 type trimRequest struct {
-	id       uint64 // of the stream
+	id       uint64 // the stream's incarnation
 	before   uint64
 	settings namespace.Settings
 	trim     func(ctx context.Context, g *replica.Group, info *stream.Info, before uint64) error
@@ -271,7 +271,8 @@ func (f *Folder) prepareTrim(ctx context.Context, g *replica.Group, info *stream
 		state = false
 	case info.Fold == nil:
 		state, err = f.hasChange(ctx, info, t.before)
-	case info.Fold.HasContent() && !info.NeedsFold() && !lost: // the first trim makes it the only copy of some rows
+	case info.Fold.HasContent() && !info.NeedsFold() && !lost:
+		// The first trim makes the fold the only copy of some rows.
 		if err = f.verify(ctx, info); errors.Is(err, errRowsLost) {
 			lost, err = true, nil
 		}

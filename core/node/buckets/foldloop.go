@@ -77,7 +77,7 @@ type scanID struct {
 }
 
 type scanReason struct {
-	term    uint64 // in which this node leads, or 0
+	term    uint64 // term in which this node leads, or 0
 	losses  int64
 	setting bool
 }
@@ -177,7 +177,8 @@ func (l *foldLoop) scanGroup(ctx context.Context, g *replica.Group, now scanReas
 			l.scans[id] = s
 		}
 		for full := false; s.next != "" && !full; {
-			if pages == scanPages || !confirmed && g.Confirm(ctx) != nil { // a new leader may not have applied all yet
+			// A new leader may not have applied all entries yet.
+			if pages == scanPages || !confirmed && g.Confirm(ctx) != nil {
 				return
 			}
 			confirmed = true

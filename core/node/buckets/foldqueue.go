@@ -28,8 +28,9 @@ type foldQueue struct {
 
 	mu      sync.Mutex
 	jobs    map[stream.Name]*trimRequest
-	buckets map[string]*bucketQueue // that have jobs
-	floor   time.Duration           // the spent time of the bucket served last, at which a new bucket starts
+	buckets map[string]*bucketQueue // buckets that have jobs
+	// floor is the spent time of the bucket served last, at which a new bucket starts.
+	floor time.Duration
 }
 
 type bucketQueue struct {

@@ -54,7 +54,8 @@ func (w foldWriter) advance(ctx context.Context, g *replica.Group, info *stream.
 		return errNeedsAll
 	case err != nil && !tooLarge:
 		return err
-	case lost: // drop it only now: if the history is unreadable, restoring the lost object is the only remedy
+	case lost:
+		// Drop the fold only now: if the history is unreadable, restoring the lost object is the only remedy.
 		w.o.Logger.Warn("the fold of a State stream is lost, and is computed again from its history", "stream", info.Name)
 		if err := w.propose(ctx, g, info, nil, nil); err != nil {
 			return err
@@ -76,7 +77,8 @@ func (w foldWriter) advance(ctx context.Context, g *replica.Group, info *stream.
 // refuse records that a stream's fold would be too large, and returns why it has no new one.
 func (w foldWriter) refuse(ctx context.Context, g *replica.Group, info *stream.Info) error {
 	tail := info.Tail
-	if w.o.MaxBytes == fold.MaxBytes && (info.Fold == nil || !info.Fold.TooLarge) { // otherwise a larger node can go on
+	// If this node has a lower limit, a larger node can continue.
+	if w.o.MaxBytes == fold.MaxBytes && (info.Fold == nil || !info.Fold.TooLarge) {
 		if err := w.propose(ctx, g, info, &stream.Fold{TooLarge: true}, nil); err != nil {
 			return err
 		}

@@ -52,7 +52,8 @@ type Leftovers struct {
 func (l Leftovers) Exist(ctx context.Context, bucket string) bool {
 	ctx, cancel := context.WithTimeout(ctx, leftoversTimeout)
 	defer cancel()
-	left, _ := l.list(ctx, forward.List{Leftovers: bucket}) // a group without a leader must not block new buckets
+	// A group without a leader must not block new buckets.
+	left, _ := l.list(ctx, forward.List{Leftovers: bucket})
 	return len(left) > 0
 }
 
@@ -98,9 +99,11 @@ func (l Leftovers) removeAll(ctx context.Context, bucket string) error {
 		switch {
 		case err != nil:
 			return err
-		case len(forks) > 0 || len(left) > l.Groups.Map().Groups(): // a group lists only one pinned stream
+		case len(forks) > 0 || len(left) > l.Groups.Map().Groups():
+			// A group lists only one pinned stream.
 			progress, search = time.Now(), len(forks) > 0
-		case search && time.Since(progress) > releaseWait: // a reference that stays must not keep the bucket for ever
+		case search && time.Since(progress) > releaseWait:
+			// A reference that stays must not keep the bucket for ever.
 			l.Logger.Warn("a deleted stream is still referenced, and keeps its name and bytes", "stream", left[0].Name)
 			return nil
 		default:

@@ -41,11 +41,14 @@ type PolicyOptions struct {
 // Policy caches the settings of all buckets and the usage of those with limits, and applies them to commands. Its methods
 // may be called concurrently, and lookups take no lock.
 type Policy struct {
-	o          PolicyOptions
-	refreshing chan struct{} // a semaphore that serializes refreshes, so that old settings never replace newer ones
+	o PolicyOptions
+	// refreshing is a semaphore that serializes refreshes, so that old settings never replace newer ones.
+	refreshing chan struct{}
 	known      atomic.Pointer[settings]
-	confirmed  atomic.Pointer[time.Time]                 // when the last successful refresh began; nil before the first
-	totals     atomic.Pointer[map[string]namespace.Used] // in all groups, by the last count; nil before the first
+	// confirmed is when the last successful refresh began; nil before the first.
+	confirmed atomic.Pointer[time.Time]
+	// totals is the usage in all groups at the last count; nil before the first.
+	totals atomic.Pointer[map[string]namespace.Used]
 }
 
 // settings is immutable.
@@ -267,7 +270,8 @@ func (p *Policy) apply(g *replica.Group, c *stream.Command) (err error) {
 		}
 		if expires {
 			c.Expiry.TTL = int64(settings.TTL)
-			if known, err := m.Stat(c.Name, c.Now); err == nil && known.Expiry != c.Expiry { // the settings may have changed since
+			if known, err := m.Stat(c.Name, c.Now); err == nil && known.Expiry != c.Expiry {
+				// The settings may have changed since the stream was created.
 				c.Expiry, c.Confirm = known.Expiry, true
 			}
 		}
@@ -280,7 +284,7 @@ func (p *Policy) apply(g *replica.Group, c *stream.Command) (err error) {
 // CountEvery, or until group 0 has a new leader, and by somewhat more if thousands of buckets have limits.
 const (
 	CountEvery   = 250 * time.Millisecond
-	countTimeout = time.Second // for the answers of members
+	countTimeout = time.Second // timeout for the answers of members
 )
 
 // CountUsage counts the usage of buckets with limits whenever this node leads group 0, until ctx ends.

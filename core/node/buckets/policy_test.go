@@ -21,7 +21,7 @@ type member struct {
 	buckets.Service
 	cutOff, private atomic.Bool
 	reads           atomic.Int64
-	delay           atomic.Int64 // of the answers of Refresh
+	delay           atomic.Int64 // latency of Refresh
 }
 
 func (m *member) Next(ctx context.Context, version uint64) ([]byte, uint64, error) {

@@ -37,12 +37,13 @@ const (
 type request struct {
 	Operation operation          `json:"operation"`
 	Bucket    string             `json:"bucket,omitempty"`
-	Settings  namespace.Settings `json:"settings,omitzero"` // to create the bucket with
-	Patch     json.RawMessage    `json:"patch,omitempty"`   // of settings
-	Stream    stream.Name        `json:"stream,omitempty"`  // to open, or after which streams are listed
-	Prefix    string             `json:"prefix,omitempty"`
-	Limit     int                `json:"limit,omitempty"`
-	Selection stream.Selection   `json:"selection,omitempty"`
+	Settings  namespace.Settings `json:"settings,omitzero"` // settings of a new bucket
+	Patch     json.RawMessage    `json:"patch,omitempty"`   // changes to the settings
+	// Stream is the stream to open, or after which streams are listed.
+	Stream    stream.Name      `json:"stream,omitempty"`
+	Prefix    string           `json:"prefix,omitempty"`
+	Limit     int              `json:"limit,omitempty"`
+	Selection stream.Selection `json:"selection,omitempty"`
 }
 
 // answer is the response to a call, in JSON.
@@ -203,7 +204,7 @@ func (c *Client) Create(ctx context.Context, bucket string, s namespace.Settings
 // Configure implements Service.
 func (c *Client) Configure(ctx context.Context, bucket string, patch []byte) (namespace.Settings, error) {
 	if s, err := (namespace.Settings{}).Merge(patch); err != nil {
-		return s, err // which says what is wrong
+		return s, err // the error says what is wrong
 	}
 	b, err := c.bucket(ctx, request{Operation: configure, Bucket: bucket, Patch: patch})
 	return b.Settings, err
@@ -243,7 +244,8 @@ func (c *Client) Refresh(ctx context.Context, _ map[string]namespace.Bucket) (ma
 		return nil, err
 	}
 	switch builtIn, err := c.Get(ctx, stream.DefaultBucket); {
-	case errors.Is(err, stream.ErrNoBucket): // the member runs release 0.2, so there are no settings yet
+	case errors.Is(err, stream.ErrNoBucket):
+		// The member runs release 0.2, so there are no settings yet.
 	case err != nil:
 		return nil, err
 	case builtIn.Settings != namespace.Settings{}:

@@ -46,7 +46,7 @@ type Retention struct {
 // Pass is the progress of retention through a bucket.
 type Pass struct {
 	group uint32
-	next  stream.Name // in that group; "" at its beginning
+	next  stream.Name // next stream in the group; "" at its beginning
 
 	mu       sync.Mutex
 	failures int
@@ -214,7 +214,8 @@ func (r Retention) trim(ctx context.Context, g *replica.Group, info *stream.Info
 	}
 	var first uint64
 	g.View(func(m *stream.Machine) { first = m.First(info.Name).Position })
-	if first > info.First || errors.Is(err, group.ErrUnknownOutcome) { // the next trim may not be the first
+	if first > info.First || errors.Is(err, group.ErrUnknownOutcome) {
+		// The next trim may not be the first.
 		r.Outdated(g.ID, info.Name, info.ID)
 	}
 	return err

@@ -86,7 +86,8 @@ func (c Cluster) Replace(ctx context.Context, key string, version uint64, value 
 		Sets:   []stream.MetadataSet{{Key: key, Value: value}, {Key: ChangedKey, Value: []byte("changed")}},
 	}})
 	if err == nil {
-		_ = c.Policy.refresh(context.WithoutCancel(ctx)) // if this fails, the node still follows ChangedKey
+		// If this fails, the node still follows ChangedKey.
+		_ = c.Policy.refresh(context.WithoutCancel(ctx))
 	}
 	return replica.Unavailable(err)
 }

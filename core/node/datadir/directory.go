@@ -50,7 +50,7 @@ var (
 	ErrInUse    = errors.New("data directory is in use by another process")
 	ErrMismatch = errors.New("data directory was made with other settings")
 	ErrDamaged  = errors.New("data directory is damaged")
-	ErrRefused  = errors.New("this data directory must not serve") // it has a RefusalFile
+	ErrRefused  = errors.New("this data directory must not serve") // a RefusalFile exists
 )
 
 // Options say which directory to claim, and for which node. FS, Dir, NodeID and Engine are required.
@@ -61,7 +61,7 @@ type Options struct {
 	Engine setup.Engine
 	Groups int // 0: the number that the directory or its cluster has
 
-	Logger *slog.Logger // for the progress of a migration
+	Logger *slog.Logger // logs the progress of a migration
 
 	// Seeding marks a new directory as incomplete. No node can claim it before FinishSeed.
 	Seeding bool

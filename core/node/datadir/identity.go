@@ -36,15 +36,17 @@ const maxIdentityBytes = 16 << 10
 
 // NodeIdentity is the content of node.json (docs/internals/formats/node.md). Each field but Version is set once.
 type NodeIdentity struct {
-	Version        int          `json:"version"`
-	NodeID         string       `json:"node_id"`
-	Disk           string       `json:"disk"` // random: distinguishes this directory from others with the same node ID
-	Engine         setup.Engine `json:"engine"`
-	Groups         int          `json:"groups"`   // the initial number; 0 until a member has formed or joined its cluster
-	Cluster        string       `json:"cluster"`  // "" on a node that was never part of one
-	InitialMembers []string     `json:"founders"` // the initial members; none on a node that was added later
-	Begun          bool         `json:"begun"`    // the groups were opened, so there is a journal
-	Checksum       uint32       `json:"checksum"` // of the fields before it
+	Version int    `json:"version"`
+	NodeID  string `json:"node_id"`
+	// Disk is a random id that distinguishes this directory from others with the same node ID.
+	Disk   string       `json:"disk"`
+	Engine setup.Engine `json:"engine"`
+	// Groups is the initial number of groups; 0 until a member has formed or joined its cluster.
+	Groups         int      `json:"groups"`
+	Cluster        string   `json:"cluster"`  // "" on a node that was never part of one
+	InitialMembers []string `json:"founders"` // empty on a node that was added later
+	Begun          bool     `json:"begun"`    // the groups were opened, so there is a journal
+	Checksum       uint32   `json:"checksum"` // checksum of the preceding fields
 }
 
 func newIdentity(o *Options) NodeIdentity {
@@ -85,7 +87,8 @@ func (id NodeIdentity) sum() uint32 {
 	id.Checksum = 0
 	fields, err := json.Marshal(id)
 	if err != nil {
-		panic("datadir: identity cannot be encoded: " + err.Error()) // it has strings and numbers only
+		// Unreachable: an identity has only strings and numbers.
+		panic("datadir: identity cannot be encoded: " + err.Error())
 	}
 	return crc32.Checksum(fields, crc32.MakeTable(crc32.Castagnoli))
 }
@@ -117,7 +120,8 @@ func Inspect(files vfs.FS, dir string) (id NodeIdentity, err error) {
 		return id, fmt.Errorf("read %s: %w", name, err)
 	}
 	switch err := json.Unmarshal(encoded, &id); {
-	case id.Version > newestVersion && !id.versionIsDamaged(): // it may have other fields, which change the checksum
+	case id.Version > newestVersion && !id.versionIsDamaged():
+		// A newer version may have other fields, which change the checksum.
 		return id, formats.Check(name, id.Version, newestVersion)
 	case err != nil:
 		return id, damaged(name, err.Error())

@@ -167,7 +167,8 @@ func (d *Driver) drive(ctx context.Context, g *replica.Group, name stream.Name, 
 	switch {
 	case err != nil:
 		return result, replica.Unavailable(err)
-	case errors.Is(result.Err, stream.ErrNotFound): // it was abandoned or cancelled, or completed and deleted
+	case errors.Is(result.Err, stream.ErrNotFound):
+		// The fork was abandoned or cancelled, or completed and deleted.
 		return result, cmp.Or(replica.Unavailable(d.release(ctx, f)), stream.ErrNotFound)
 	case result.Err != nil:
 		return result, result.Err

@@ -47,7 +47,7 @@ func (r Resolver) Resolve(ctx context.Context, c *stream.Command) (reserved int6
 	case !errors.Is(err, stream.ErrNotFound):
 		return 0, err
 	}
-	c.InheritFold(nil, nil) // that of an earlier attempt
+	c.InheritFold(nil, nil) // clear the fold of an earlier attempt
 	source, err := r.followSource(ctx, c)
 	if err != nil {
 		return 0, err
@@ -88,7 +88,8 @@ func (r Resolver) followSource(ctx context.Context, c *stream.Command) (source s
 	}
 	at, err := r.divergence(ctx, c.Fork, source)
 	switch {
-	case errors.Is(err, stream.ErrForeignOffset): // the request is wrong, not the stream that it would create
+	case errors.Is(err, stream.ErrForeignOffset):
+		// The request is wrong, not the stream that it would create.
 		return source, fmt.Errorf("%w: %w", stream.ErrOffset, err)
 	case err != nil:
 		return source, err

@@ -19,7 +19,7 @@ import (
 
 const (
 	minSegmentBytes = 64 << 10
-	storeBytes      = 1 << 20 // of entries that share a sync
+	storeBytes      = 1 << 20 // bytes of entries that share a sync
 )
 
 // stageGroups writes the staged journal and snapshots.

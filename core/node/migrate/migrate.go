@@ -202,7 +202,8 @@ func snapshotVersionIn(r *bufio.Reader) byte {
 	if err != nil {
 		return 0
 	}
-	_, _ = r.Discard(header + int(binary.LittleEndian.Uint32(head[12:])) + sum + blockHeader + index) // Peek reports the error
+	// Peek reports the error.
+	_, _ = r.Discard(header + int(binary.LittleEndian.Uint32(head[12:])) + sum + blockHeader + index)
 	content, err := r.Peek(len(snapshotMagic) + 1)
 	if err != nil || !bytes.HasPrefix(content, []byte(snapshotMagic)) {
 		return 0

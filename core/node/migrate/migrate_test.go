@@ -173,7 +173,8 @@ func TestCrashAfterEachOperation(t *testing.T) {
 				t.Fatalf("crash %d: the directory is neither committed nor old: %v", i, err)
 			}
 		}
-		if pending, err := Pending(files, dir); !pending { // then a reader that cannot migrate finds everything
+		if pending, err := Pending(files, dir); !pending {
+			// A reader that cannot migrate must now find everything.
 			must(t, err)
 			requireMigrated(t, files.KillClone(), history)
 		}

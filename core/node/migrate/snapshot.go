@@ -45,7 +45,7 @@ func convertSnapshot(w io.Writer, r io.Reader, group uint32, m *oldState) error 
 	if _, err := w.Write(header); err != nil {
 		return err
 	}
-	if !old { // of a group without commands, which 0.2 could open
+	if !old { // a snapshot of a group without commands, which 0.2 could open
 		_, err := io.Copy(w, r)
 		return err
 	}

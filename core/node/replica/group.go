@@ -41,12 +41,14 @@ type Group struct {
 	Remote    *forward.Remote
 
 	Leaving atomic.Bool // the replica will be dropped if the leader agrees
-	Stuck   atomic.Bool // the replica has stopped following its leader under disk pressure, and has not caught up since
+	// Stuck means that the replica has stopped following its leader under disk pressure, and has not caught up since.
+	Stuck atomic.Bool
 
-	set    *Set
-	leads  atomic.Bool
-	alone  atomic.Pointer[time.Time] // when no leader last answered this node
-	behind atomic.Pointer[time.Time] // when the replica was last found behind its leader; nil once it is used again
+	set   *Set
+	leads atomic.Bool
+	alone atomic.Pointer[time.Time] // when this node last got no answer from any leader
+	// behind is when the replica was last found behind its leader; nil once it is used again.
+	behind atomic.Pointer[time.Time]
 
 	mu     iolock.Mutex           // held while waiting for the replica's lock
 	leases map[uint64]*time.Timer // by incarnation
@@ -68,7 +70,8 @@ func (g *Group) FetchFlush(flush *stream.Flush) error {
 	if err := g.finishFetch(r, r.BeginFlushFetch(flush)); err != nil {
 		return err
 	}
-	return g.finishFetch(r, r.BeginFlushFetch(flush)) // a spill during the first read discards its result
+	// A spill during the first read discards its result.
+	return g.finishFetch(r, r.BeginFlushFetch(flush))
 }
 
 func (g *Group) finishFetch(r *group.Replica, f *stream.Fetch) error {
@@ -384,7 +387,8 @@ func (g *Group) collect(ctx context.Context, first stream.Name, limit int, list 
 	if limit < 1 || limit > MaxListed {
 		limit = MaxListed
 	}
-	for step := limit; ; step = min(2*step, MaxListed) { // each step seeks in all tables of the index
+	for step := limit; ; step = min(2*step, MaxListed) {
+		// Each step seeks in all tables of the index.
 		if _, err := g.awaitDisk(func() (err error) {
 			g.View(func(m *stream.Machine) {
 				listed.Children = Children(m)

@@ -70,7 +70,8 @@ func TestSearchesLetTheGroupChange(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changes := 0
 		listed, err := g.List(watched{ctx, func() {
-			g.Maintain(func(*stream.Machine) { changes++ }) // it takes the lock with which entries are applied
+			// Maintain takes the lock under which entries are applied.
+			g.Maintain(func(*stream.Machine) { changes++ })
 			if changes == 10 {
 				cancel()
 			}

@@ -27,12 +27,15 @@ type Options struct {
 	Tracer trace.Tracer // optional
 
 	// The other fields are nil on a standalone node.
-	Plans          *forward.Plans
-	Forwarded      *forward.Stats              // where all routes count their commands
-	Peers          func() []string             // the other members
-	Replicas       func(group uint32) []string // the members that the placement gives a group; nil if it has not decided
-	FeatureVersion func() uint64               // the highest feature version that all members support; optional
-	Excluded       func() bool                 // whether the other members refuse this node; optional
+	Plans     *forward.Plans
+	Forwarded *forward.Stats  // where all routes count their commands
+	Peers     func() []string // the other members
+	// Replicas returns the members that the placement gives a group; nil if it has not decided.
+	Replicas func(group uint32) []string
+	// FeatureVersion returns the highest feature version that all members support; optional.
+	FeatureVersion func() uint64
+	// Excluded reports whether the other members refuse this node; optional.
+	Excluded func() bool
 }
 
 // Set has a node's open replicas and its routes to other nodes, and finds the group of a request. Its methods may be
@@ -50,7 +53,7 @@ type Set struct {
 // openReplicas is immutable.
 type openReplicas struct {
 	byNumber []*Group      // nil where there is none
-	all      []*Group      // in the order of their numbers
+	all      []*Group      // sorted by number
 	replaced chan struct{} // closed when there is a newer set
 }
 
@@ -189,7 +192,8 @@ func (s *Set) current(id uint32, check func(*stream.Machine) error) uint32 {
 		if g := s.Get(id); g != nil {
 			g.View(func(m *stream.Machine) { _ = errors.As(check(m), &moved) })
 		}
-		if moved == nil || !s.Clustered() && s.Get(moved.Group) == nil { // it is about to open, and no other node has it
+		if moved == nil || !s.Clustered() && s.Get(moved.Group) == nil {
+			// The group is about to open, and no other node has it.
 			return id
 		}
 		id = moved.Group
@@ -252,7 +256,8 @@ func Through[T any](s *Set, id uint32, ask func(*Group) (T, error)) (T, error) {
 		if !errors.Is(err, group.ErrShutdown) || errors.Is(err, group.ErrUnknownOutcome) {
 			return answer, err
 		}
-		if s.At(id) == g && !errors.Is(err, forward.ErrBehind) { // a replica that was behind may lead by now
+		if s.At(id) == g && !errors.Is(err, forward.ErrBehind) {
+			// A replica that was behind may lead by now.
 			return answer, err
 		}
 	}

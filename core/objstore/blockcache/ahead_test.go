@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	block = 65_544    // of a cold object
-	piece = 2 * block // that a page reads at once
+	block = 65_544    // block size of a cold object
+	piece = 2 * block // bytes that a page reads at once
 )
 
 // readAll reads an object in pieces, from an offset to its end, and compares.

@@ -64,7 +64,7 @@ type Options struct {
 // Cache is an objstore.Store in front of another one.
 type Cache struct {
 	store   objstore.Store
-	budget  int64 // of memory
+	budget  int64 // memory limit in bytes
 	window  int64 // maximum chunks per request
 	buffers buffers
 	disk    *disk // nil without one
@@ -80,12 +80,14 @@ type Cache struct {
 	held       int64               // the part of used that readers hold
 	spareInUse bool                // a hedge has memory beyond the budget
 	readers    map[*reader]bool    // the active ones
-	lookups    map[subject]*lookup // in progress
+	lookups    map[subject]*lookup // lookups in progress
 	maxChunks  int64               // upper bound on the numbers of cached chunks, exclusive
-	sizes      map[string]int64    // of objects
-	generation uint64              // incremented by Forget, so that a concurrent Stat does not cache a stale size
+	sizes      map[string]int64    // object sizes
+	// generation is incremented by Forget, so that a concurrent Stat does not cache a stale size.
+	generation uint64
 	triggers   map[chunk]trigger
-	carried    map[string]int64 // by directory: the window size, in chunks, of a reader that reached the end of an object
+	// carried holds, by directory, the window size in chunks of a reader that reached the end of an object.
+	carried map[string]int64
 }
 
 var _ objstore.Copies = (*Cache)(nil)
@@ -227,10 +229,10 @@ func putBounded[K comparable, V any](m map[K]V, limit int, k K, v V) {
 type Stats struct {
 	Memory   Reads         // answered from memory
 	Disk     Reads         // answered from the disk
-	Waits    Reads         // that had to wait for a request
+	Waits    Reads         // reads that had to wait for a request
 	Bypassed stats.Counter // reads that bypassed the cache, because memory was full
 
-	Requests    stats.Counter // for windows, hedges included
+	Requests    stats.Counter // requests for windows, hedges included
 	Hedges      stats.Counter
 	LoadedBytes stats.Counter
 

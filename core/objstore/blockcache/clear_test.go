@@ -52,7 +52,8 @@ func TestCopiesLeaveTheFile(t *testing.T) {
 func TestAReusedBufferBringsNoDeletedBytesBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := newStore(), faultfs.New()
-		c := open(t, s, blockcache.Options{Memory: 1 << 20, FS: disk, Dir: "cache", Disk: 8 << 20}) // each window is one chunk
+		// Each window is one chunk.
+		c := open(t, s, blockcache.Options{Memory: 1 << 20, FS: disk, Dir: "cache", Disk: 8 << 20})
 		const size = 200_000
 		deleted := s.fill("deleted.cold", size+1000)
 		s.fill("live.cold", size)

@@ -17,7 +17,7 @@ const (
 
 	// slotBytes is chunkBytes, rounded up to whole pages.
 	slotBytes = (chunkBytes + pageBytes - 1) / pageBytes * pageBytes
-	pageBytes = 4096 // of the kernel's page cache
+	pageBytes = 4096 // page size of the kernel's page cache
 )
 
 // disk is a file of fixed-size slots, each holding a chunk. No later process reads the file, so it needs no crash recovery.
@@ -25,10 +25,11 @@ type disk struct {
 	options Options
 	file    vfs.File
 	reads   *ask.Disk
-	writing iolock.Mutex // held from the choice of a slot until its chunk is written, and by Clear; before Cache.mu
+	// writing is held from the choice of a slot until its chunk is written, and by Clear. It is acquired before Cache.mu.
+	writing iolock.Mutex
 
 	// The rest is guarded by Cache.mu.
-	queue     *list.List // of *window: to be written
+	queue     *list.List // *window values waiting to be written
 	saving    bool       // a goroutine is writing the queue
 	slots     map[chunk]*slot
 	lru       slru[*slot]
@@ -184,7 +185,8 @@ func (c *Cache) saveWindow(w *window) {
 		if !c.saveChunk(w, w.first.plus(n), data[:min(len(data), chunkBytes)], grow) {
 			return
 		}
-		if c.disk.options.Pacer.Active() { // or else the kernel writes many chunks at once, and appends wait
+		if c.disk.options.Pacer.Active() {
+			// Without this, the kernel writes many chunks at once, and appends wait.
 			c.failed(c.disk.file.Sync())
 			job.Wrote(chunkBytes)
 		}
@@ -252,7 +254,7 @@ func (c *Cache) readSlot(s *slot, dst []byte, offset int64) int {
 // slru is a segmented LRU list. Entries start in the probation segment, which is evicted first, and move to the protected segment when
 // they are read again. That segment is limited to four fifths of the budget; its least recently used entries overflow into probation.
 type slru[T any] struct {
-	probation, protected *list.List // of *slruEntry[T], most recent first
+	probation, protected *list.List // lists of *slruEntry[T], most recent first
 	budget               int64
 	protectedSize        int64
 }

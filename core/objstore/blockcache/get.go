@@ -149,13 +149,15 @@ func (c *Cache) fetch(ctx context.Context, w *window) ([]byte, error) {
 func (c *Cache) getWindow(ctx context.Context, w *window) ([]byte, error) {
 	data := c.buffers.get(w.length)
 	n, err := c.store.Get(ctx, w.first.key, data, w.start())
-	clear(data[n : n+padding]) // the disk gets whole pages, and a reused buffer may hold an object that was deleted since
+	// The disk gets whole pages, and a reused buffer may hold an object that was deleted since.
+	clear(data[n : n+padding])
 	switch {
 	case n == len(data):
 		return data, nil
 	case err == io.EOF && !w.sized && n > 0:
 		return c.buffers.fit(data[:n]), nil
-	case err == nil, err == io.EOF && w.sized: // a truncated response must not be mistaken for the end of the object
+	case err == nil, err == io.EOF && w.sized:
+		// A truncated response must not be mistaken for the end of the object.
 		err = fmt.Errorf("get %s: %w: %d bytes instead of %d at %d", w.first.key, objstore.ErrUnavailable, n, w.length, w.start())
 	}
 	c.buffers.put(data)

@@ -19,7 +19,7 @@ import (
 // are in flight.
 type hedged[T any] struct {
 	cache   *Cache
-	length  int64 // of the response; 0 for Stat
+	length  int64 // length of the response; 0 for Stat
 	space   int64 // memory that a hedge needs
 	request func(context.Context) (T, error)
 	awaited func() bool     // reports whether somebody waits for the result
@@ -180,7 +180,7 @@ type hedges struct {
 type recent struct {
 	times []time.Duration
 	next  int
-	last  time.Duration // of the latest request that was answered, without the wait before a hedge
+	last  time.Duration // latency of the last answered request, without the wait before a hedge
 }
 
 // delay counts a request, and returns how long to wait before hedging it: 1.5 times the 95th percentile. Without that

@@ -15,7 +15,7 @@ import (
 type lookup struct {
 	subject
 	cancel  context.CancelFunc
-	readers map[*reader]bool // that wait for it; guarded by Cache.mu
+	readers map[*reader]bool // waiting readers; guarded by Cache.mu
 }
 
 // subject says what a lookup gets.

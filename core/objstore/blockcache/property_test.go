@@ -22,7 +22,7 @@ type model struct {
 	store *store
 	disk  *faultfs.FS
 	cache *blockcache.Cache
-	keys  []string // that were ever used
+	keys  []string // all keys that were ever used
 }
 
 // step is what a test does next.

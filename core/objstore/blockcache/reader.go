@@ -29,18 +29,18 @@ const (
 type reader struct {
 	cache   *Cache
 	paged   bool
-	looking bool // it only marks the read of a lookup, which is no progress of a reader
+	looking bool // the reader only marks a lookup's read, which does not count as progress
 
 	// The rest is guarded by Cache.mu.
-	ctx       context.Context // for its values; nil unless the reader is active
+	ctx       context.Context // used for its values; nil unless the reader is active
 	stall     *time.Timer
 	parts     []objstore.Part
 	held      []*window
-	lookups   map[*lookup]bool // that it waits for
+	lookups   map[*lookup]bool // lookups that the reader waits for
 	allowance int64
-	wanted    time.Time // of the last call of Want
+	wanted    time.Time // time of the last call of Want
 	retryAt   time.Time
-	last      chunk // that was read
+	last      chunk // the chunk read last
 	chunks    int   // read so far
 }
 
@@ -169,7 +169,7 @@ func (r *reader) fill() {
 // filling is the state of a call of fill.
 type filling struct {
 	*reader
-	limit int64 // of used, for new requests
+	limit int64 // no new requests are sent beyond this value of used
 	used  int64 // memory of the chunks that precede the current one
 	own   int64 // memory of the windows that the reader holds
 	full  bool  // nothing more may be requested
@@ -253,7 +253,8 @@ func (f *filling) load(p *objstore.Part, at chunk, left int64) *window {
 // request returns nil if a limit does not allow another window.
 func (f *filling) request(p *objstore.Part, at chunk, left int64) *window {
 	c := f.cache
-	chunks := min(left, c.window, max(f.limit/2/chunkBytes, 1)) // so that one loads while another is read
+	// Use at most half the limit, so that one window loads while another is read.
+	chunks := min(left, c.window, max(f.limit/2/chunkBytes, 1))
 	if f.used == 0 && f.chunks <= 1 && !f.paged {
 		chunks = min(chunks, 2) // a large request would delay the first byte
 	}

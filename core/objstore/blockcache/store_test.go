@@ -15,22 +15,23 @@ import (
 
 var (
 	errFault = errors.New("injected fault")
-	errSlow  = errors.New("slow") // is not returned
-	errCut   = errors.New("cut")  // has a store give half an answer, and say that the object ends there
+	errSlow  = errors.New("slow") // never returned to the caller
+	// errCut makes a store return half a response, and report that the object ends there.
+	errCut = errors.New("cut")
 )
 
 // store is a map of objects that can be slow, fail, and cut its answers.
 type store struct {
 	mu       sync.Mutex
 	objects  map[string][]byte
-	requests []request // that were sent for bytes
+	requests []request // requests for bytes so far
 
 	// before is asked about each Get, without a lock. It may wait.
 	before func(ctx context.Context, r request) error
 }
 
 type request struct {
-	number      int // from 1
+	number      int // counted from 1
 	key         string
 	offset, len int64
 }

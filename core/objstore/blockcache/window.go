@@ -31,11 +31,11 @@ type window struct {
 	readers int                 // pin count: goroutines that wait for data or copy from it
 	read    int64               // highest offset read so far
 	lru     *slruEntry[*window] // nil until it is loaded
-	unsaved *list.Element       // in the queue for the disk, or nil
+	unsaved *list.Element       // element in the disk's write queue, or nil
 
 	holders   int       // readers that are going to read it
-	announced bool      // it was loaded for such a reader, and has no trigger
-	keptUntil time.Time // until when read-ahead does not evict it unread
+	announced bool      // the window was loaded for a holder, and has no trigger
+	keptUntil time.Time // read-ahead does not evict the unread window before this time
 }
 
 func (w *window) start() int64 { return w.first.n * chunkBytes }
@@ -301,7 +301,7 @@ const padding = pageBytes
 // buffers pools the buffers of the largest windows, because zeroing new memory takes longer than filling it.
 type buffers struct {
 	largest int64
-	pool    sync.Pool // of *byte: the start of a slice of the largest size
+	pool    sync.Pool // holds *byte: the start of a slice of the largest size
 }
 
 // space returns the capacity of the buffer for the given length.

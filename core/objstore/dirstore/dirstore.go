@@ -51,7 +51,7 @@ type Store struct {
 	dir     string
 	handles *vfs.Handles
 	serial  atomic.Uint64 // makes temporary names unique
-	used    atomic.Bool   // it has had a subdirectory; the store never removes one
+	used    atomic.Bool   // the directory has had a subdirectory; the store never removes one
 
 	unsynced *unsynced
 

@@ -147,7 +147,8 @@ func TestFullDisk(t *testing.T) {
 	if got := content(t, b, "g1/a.x") + content(t, b, "g1/b.x"); got != "kept" {
 		t.Fatalf("objects are %.20q", got)
 	}
-	mustPut(t, b, "g1/c.x", string(large[:2*faultfs.PageSize])) // the failed Put gave its space back
+	// The failed Put gave its space back.
+	mustPut(t, b, "g1/c.x", string(large[:2*faultfs.PageSize]))
 	disk.SetFree(-1)
 	mustPut(t, b, "g1/b.x", string(large))
 }

@@ -14,7 +14,7 @@ import (
 // The model of S3 that Distant follows.
 const (
 	FirstByte      = 30 * time.Millisecond
-	BytesPerSecond = 80_000_000 // of each request
+	BytesPerSecond = 80_000_000 // throughput of each request
 )
 
 // Distant is a store whose reads take as long as those of S3, for tests in virtual time. It records

@@ -14,7 +14,7 @@ import (
 const (
 	maxInFlight   = 64               // calls, not counting trial calls
 	maxFailures   = 3                // consecutive failures that open the breaker
-	maxTrialPause = 15 * time.Second // between trial calls
+	maxTrialPause = 15 * time.Second // longest pause between trial calls
 	trialPatience = 2 * time.Second  // how long a trial without an answer delays the next, at first
 )
 
@@ -33,28 +33,28 @@ type breaker struct {
 	mu       sync.Mutex
 	period   *period
 	failures int       // consecutive
-	since    time.Time // when the first of those failures happened
+	since    time.Time // time of the first consecutive failure
 
 	// These fields apply while the breaker is open.
 	rejection error // nil while it is closed
 	pauses    backoff.Backoff
 	nextTrial time.Time
-	trials    int       // in flight
-	overdue   time.Time // when the latest of them stops delaying the next
+	trials    int       // trial calls in flight
+	overdue   time.Time // when the latest trial stops delaying the next
 }
 
 // period is an interval in which the breaker stays open, or stays closed. An outcome counts only if its call began
 // in the current period, so that a late timeout from an earlier outage does not open the breaker again.
 type period struct {
 	ended     chan struct{} // closed when the period ends
-	rejection error         // for the calls that are waiting for a slot at that time
+	rejection error         // error for the calls still waiting for a slot when the period ends
 }
 
 func newPeriod() *period { return &period{ended: make(chan struct{})} }
 
 // permit allows one call to be sent.
 type permit struct {
-	period *period // in which the call began
+	period *period // the period in which the call began
 	trial  bool    // a trial holds no slot
 }
 

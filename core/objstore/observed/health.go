@@ -29,8 +29,8 @@ const (
 // lasts 30 seconds, and each relapse within an hour doubles it.
 type Status struct {
 	Failure    error     // the latest error if the store is failing, otherwise nil
-	Since      time.Time // when it began to fail
-	Recovering bool      // it works again, but not for long yet
+	Since      time.Time // when the store began to fail
+	Recovering bool      // the store works again, but not for long yet
 	// Verified says that it has just accepted a write, and that no failure is in doubt. A store that is recovering must also
 	// have worked for 30 seconds.
 	Verified bool
@@ -73,10 +73,11 @@ type health struct {
 	streaks   [kinds]streak
 	succeeded [kinds]time.Time // when the latest successful call began
 	lapses    lapses
-	resumed   time.Time // when the last outage ended: a failing streak of a store that was not erratic
+	// resumed is when the last outage ended: a failing streak of a store that was not erratic.
+	resumed time.Time
 
 	probation backoff.Probation
-	suspect   bool      // it is failing or recovering
+	suspect   bool      // the store is failing or recovering
 	proven    time.Time // when a suspect store will have worked for proofTime
 }
 

@@ -160,7 +160,8 @@ func TestRelapsesProlongRecovery(t *testing.T) {
 				t.Fatalf("before the outage: %+v", s)
 			}
 			f.deny(writes)
-			if s := after(failAfter-time.Millisecond, b); s != (Status{}) { // so that nobody hands groups to this one
+			// The store must not look healthy, or this node would be handed groups.
+			if s := after(failAfter-time.Millisecond, b); s != (Status{}) {
 				t.Fatalf("before any process can be failing: %+v", s)
 			}
 			if s := after(time.Minute, b); s.Failure == nil {

@@ -13,7 +13,7 @@ import (
 type outcome int
 
 const (
-	succeeded  outcome = iota // also a read that reached the end of the object
+	succeeded  outcome = iota // includes a read that reached the end of the object
 	notFound                  // objstore.ErrNotFound
 	conflict                  // objstore.ErrConflict
 	canceled                  // context.Canceled

@@ -9,7 +9,7 @@ import (
 
 const (
 	probeEvery   = 2 * time.Second
-	probeTimeout = 10 * time.Second // for each call
+	probeTimeout = 10 * time.Second // timeout per call
 )
 
 // Probes say when and how a store is probed. Both functions are required and must not block.

@@ -17,7 +17,7 @@ import (
 //
 // Invariants: no key is in both maps; every missing object is queued or being fetched.
 type inventory struct {
-	local   map[string]bool         // in the local store; referenced, or not yet forgotten
+	local   map[string]bool         // objects in the local store; referenced, or not yet forgotten
 	missing map[string]missingState // referenced, but not in the local store
 }
 
@@ -25,8 +25,8 @@ type inventory struct {
 type missingState byte
 
 const (
-	pending missingState = iota + 1 // to be fetched
-	lost                            // still retried, but every peer has reported that it has no intact copy
+	pending missingState = iota + 1 // waiting to be fetched
+	lost                            // still retried, but every peer has reported no intact copy
 )
 
 func (h *inventory) lost() (n int64) {

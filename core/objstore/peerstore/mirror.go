@@ -15,9 +15,10 @@ import (
 
 // Defaults of MirrorOptions.
 const (
-	DefaultSettle    = 2 * time.Second
-	DefaultEvery     = time.Hour
-	DefaultMaxObject = 80 << 20 // bytes: a cold object with the largest index, and the payload of a flush
+	DefaultSettle = 2 * time.Second
+	DefaultEvery  = time.Hour
+	// DefaultMaxObject is the size in bytes of a cold object with the largest index and the payload of a flush.
+	DefaultMaxObject = 80 << 20
 )
 
 // maxFetches is the default of MirrorOptions.Fetches.
@@ -67,7 +68,7 @@ type Mirror struct {
 
 	// The rest belongs to Run's goroutine.
 	groups     map[string]*inventory // by prefix
-	unseen     map[string]bool       // the prefixes that existed at the start and have not been checked
+	unseen     map[string]bool       // prefixes that existed at the start and are not checked yet
 	queue      queue
 	inFlight   int       // number of running fetches
 	scanAt     time.Time // zero when nothing is dirty

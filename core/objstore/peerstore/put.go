@@ -66,7 +66,7 @@ func (b *Store) replicate(ctx context.Context, l *keyLock, parts [][]byte) error
 
 // localReader reads an object of the local store from its beginning.
 type localReader struct {
-	ctx    context.Context // of the push that uses the reader
+	ctx    context.Context // context of the push that uses the reader
 	store  objstore.Store
 	key    string
 	offset int64

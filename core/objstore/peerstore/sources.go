@@ -22,7 +22,7 @@ type sources struct {
 
 type source struct {
 	id   string
-	slow atomic.Bool // in its last read
+	slow atomic.Bool // the last read was slow
 }
 
 // order returns the peers for a key. The one that served last is first, except in a trial, which begins after it.

@@ -44,7 +44,8 @@ type salvage struct {
 	stream.Remains
 	file    blockFile
 	correct bool
-	blocks  []block.Handle // of rows, in order; an empty one stands for any number that were not found
+	// blocks lists the row blocks in order. An empty handle stands for any number that were not found.
+	blocks []block.Handle
 }
 
 // locate finds the blocks of rows and the Bloom filter: by the table's metadata, or else by a scan.
@@ -82,7 +83,7 @@ func (v *salvage) layout() *sstable.Layout {
 
 // copyRows passes the rows of the intact blocks to add, and records the gaps between them.
 func (v *salvage) copyRows(add func(key, value []byte) error) error {
-	schema := colblk.DefaultKeySchema(sstable.DefaultComparer, 16) // what the writer uses by default
+	schema := colblk.DefaultKeySchema(sstable.DefaultComparer, 16) // the writer's default
 	var last []byte
 	open := false // the last gap has no end yet
 	for _, h := range v.blocks {

@@ -77,7 +77,8 @@ func TestSalvageUndoesAFlippedBitAnywhere(t *testing.T) {
 	intact, id, file, size := salvageDisk(t)
 	random := rand.New(rand.NewPCG(1, 1))
 	for i := range 90 {
-		disk, at := intact.KillClone(), size-1-random.Int64N([]int64{size, 2000, 60}[i%3]) // the metadata is at the end
+		// The metadata is at the end.
+		disk, at := intact.KillClone(), size-1-random.Int64N([]int64{size, 2000, 60}[i%3])
 		if err := disk.FlipBit(file, at, random.UintN(8)); err != nil {
 			t.Fatal(err)
 		}

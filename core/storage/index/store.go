@@ -70,7 +70,7 @@ type Store struct {
 	cleaned bool          // Clean was called
 	cache   *pebble.Cache // nil until a table is opened
 	options sstable.ReaderOptions
-	serial  uint64 // of the last file that was opened
+	serial  uint64 // serial number of the last file that was opened
 }
 
 // file is the part of a table that Store.mu guards. It outlives a table that is no longer reachable.
@@ -79,8 +79,8 @@ type file struct {
 	refs    int
 	reader  *sstable.Reader // nil if the file cannot be opened, or was closed
 	size    int64
-	serial  uint64 // its number in the block cache
-	written bool   // by this process
+	serial  uint64 // the file's number in the block cache
+	written bool   // this process wrote the file
 }
 
 var errClosed = errors.New("the table is closed")
@@ -311,7 +311,7 @@ func (s *Store) OpenFiles() (n int) {
 // Stats describes a store.
 type Stats struct {
 	Tables int
-	Bytes  int64         // of their files
+	Bytes  int64         // total size of the table files
 	Reads  stats.Counter // lookups of a key in a table, since New
 }
 

@@ -80,7 +80,8 @@ func (t *table) Retain() {
 	t.store.mu.Lock()
 	defer t.store.mu.Unlock()
 	if t.file.refs == 0 {
-		panic("index: Retain of a released table") // a snapshot would name a file that is being deleted
+		// A snapshot would name a file that is being deleted.
+		panic("index: Retain of a released table")
 	}
 	t.file.refs++
 }

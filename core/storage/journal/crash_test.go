@@ -187,7 +187,8 @@ func goOnAndCrashAgain(t *testing.T, fsys *faultfs.FS, found map[uint32][]string
 	h := newHistory()
 	for g, all := range found {
 		h.appended[g] = all
-		h.places[g] = make([]journal.Position, len(all)) // of an earlier life: never released here
+		// These records are from an earlier run, and are never released here.
+		h.places[g] = make([]journal.Position, len(all))
 	}
 	for _, c := range crashEverywhere(t, fsys, h, rng, 4, 3) {
 		c.check(t)

@@ -229,7 +229,8 @@ func TestASpareThatCannotBePublishedTakesNoSpace(t *testing.T) {
 			time.Sleep(time.Minute)
 			fsys.ClearRules()
 			time.Sleep(time.Minute)
-			if names, err := fsys.List(dir); err != nil || j.Short() || len(names) != len(j.Segments())+1 { // and the lock
+			// The extra name is the lock file.
+			if names, err := fsys.List(dir); err != nil || j.Short() || len(names) != len(j.Segments())+1 {
 				t.Errorf("%s: short %t, %d files for %d segments, %v", op, j.Short(), len(names), len(j.Segments()), err)
 			}
 		})

@@ -21,7 +21,8 @@ func TestAFlippedBitInTheLastFrameIsNoTornWrite(t *testing.T) {
 	last, killed := written[0], disk.KillClone()
 	must(t, j.Close())
 	name := segments(t, killed)[0]
-	for at := int64(last.Offset) - 32; at < int64(last.Offset+last.Length); at += 3 { // from the frame's header on
+	// Start at the frame's header.
+	for at := int64(last.Offset) - 32; at < int64(last.Offset+last.Length); at += 3 {
 		damaged, flips, records := killed.KillClone(), make(flipfs.Flips), 0
 		must(t, damaged.FlipBit(name, at, 7))
 		o := options(damaged, 1)

@@ -10,7 +10,7 @@ import (
 
 // Sizes of docs/internals/formats/journal.md, in bytes.
 const (
-	headerSize       = 64 // of a segment
+	headerSize       = 64 // size of a segment header
 	frameHeaderSize  = 32
 	recordHeaderSize = 16
 	sealSize         = frameHeaderSize
@@ -45,7 +45,7 @@ func (r *Record) length() int { return len(r.Payload) + len(r.Rest) }
 type Position struct {
 	Segment uint64
 	Offset  uint32
-	Length  uint32 // of header and payload
+	Length  uint32 // total length of header and payload
 }
 
 // RecordSize returns the bytes that a record takes inside a frame.

@@ -143,7 +143,8 @@ func (j *Journal) start(replay Replay) error {
 func (j *Journal) firstCapacity() int64 {
 	capacity := min(firstSegmentBytes, j.options.SegmentBytes)
 	free, err := j.fs.Free(j.options.Dir)
-	if err != nil || free == 0 { // try anyway: the disk may have blocks reserved for privileged users
+	if err != nil || free == 0 {
+		// Try anyway: the disk may have blocks reserved for privileged users.
 		return capacity
 	}
 	share := free / 2 / int64(j.options.Shards) / blockBytes * blockBytes
@@ -217,9 +218,11 @@ const (
 
 	defaultQueueBytes = 16 << 20
 	maxReserveBytes   = 1 << 20
-	segmentOverhead   = headerSize + frameHeaderSize + sealSize // of one frame
-	firstSegmentBytes = 1 << 20                                 // a start waits for this much to be zeroed
-	maxFrameBytes     = 4 << 20                                 // beyond this only a single Append makes a frame larger
+	segmentOverhead   = headerSize + frameHeaderSize + sealSize // overhead with a single frame
+	// firstSegmentBytes is how much must be zeroed before startup continues.
+	firstSegmentBytes = 1 << 20
+	// maxFrameBytes limits a frame, unless a single Append is larger.
+	maxFrameBytes = 4 << 20
 )
 
 // Options configure a Journal. FS, Dir and Shards are required.

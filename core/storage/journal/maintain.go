@@ -257,7 +257,8 @@ func (j *Journal) createSegment(shard int, capacity int64, expected frameSizes) 
 func (j *Journal) publish(draft string, h header, zeroed bool) (*segment, error) {
 	name := filepath.Join(j.options.Dir, segmentName(h.number, segmentSuffix))
 	if err := vfs.Publish(j.fs, draft, name); err != nil {
-		_, _ = j.fs.Remove(draft), j.fs.Remove(name) // it has one of the names; the next start removes what is left
+		// The file has one of the two names. The next start removes what is left.
+		_, _ = j.fs.Remove(draft), j.fs.Remove(name)
 		return nil, err
 	}
 	f, err := j.fs.OpenReadWrite(name)

@@ -24,8 +24,8 @@ type recovery struct {
 	replay  Replay
 	buffer  []byte            // reused for every segment
 	last    map[chain]*opened // the latest segment of each chain
-	open    []*opened         // without a seal
-	records int64             // that are live so far
+	open    []*opened         // segments without a seal
+	records int64             // number of live records so far
 }
 
 // opened is a segment that recovery has read.
@@ -71,7 +71,8 @@ func (j *Journal) rewriteLast(o *opened, data []byte) error {
 	if o.scan.sealed {
 		end += sealSize
 	}
-	if trimmed := len(data) < int(o.capacity); trimmed || end == o.scan.last { // a trim follows the seal's successful sync
+	if trimmed := len(data) < int(o.capacity); trimmed || end == o.scan.last {
+		// A trim follows the seal's successful sync.
 		return nil
 	}
 	return j.writeDurably(o.name, data[o.scan.last:end], o.scan.last)

@@ -43,12 +43,12 @@ type segment struct {
 	opening iolock.Mutex
 	file    vfs.File
 
-	size    int64 // on disk
-	records int64 // not released yet
+	size    int64 // size on disk
+	records int64 // number of records not released yet
 	live    int64 // bytes of those records
 	garbage int64 // bytes of released records
 	closed  bool  // takes no more frames
-	end     int64 // of the seal, once closed
+	end     int64 // offset at which the seal ends, once closed
 	readers int
 	removed bool // closes with its last reader
 }

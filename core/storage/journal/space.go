@@ -14,9 +14,9 @@ import (
 // SegmentInfo describes one segment, for the choice of groups to snapshot or to move.
 type SegmentInfo struct {
 	Number     uint64
-	Generation uint64 // which Open wrote it, counted from 1
-	Shard      int    // which writer of that generation
-	Bytes      int64  // on disk
+	Generation uint64 // number of the Open that wrote the segment, counted from 1
+	Shard      int    // index of the writer within its generation
+	Bytes      int64  // size on disk
 	Live       int64  // bytes of records that are not released yet
 	Released   int64  // bytes of the other records
 	Closed     bool   // takes no more records
@@ -108,10 +108,10 @@ func readFailed(name string, p Position, err error) error {
 
 // Stats counts what the journal did since Open.
 type Stats struct {
-	Frames   stats.Counter // each is one write and one sync
+	Frames   stats.Counter // each frame is one write and one sync
 	Records  stats.Counter
-	Bytes    stats.Counter // of frames
-	Segments int           // on disk now
+	Bytes    stats.Counter // total size of frames
+	Segments int           // segments on disk now
 }
 
 // Stats returns the counts so far.
@@ -127,13 +127,13 @@ func (j *Journal) Stats() Stats {
 type writerSpace struct {
 	segment  uint64        // number of the segment that takes the next frame
 	free     int64         // bytes of records that still fit into the current segment
-	capacity int64         // of the current segment
+	capacity int64         // capacity of the current segment
 	spare    *segment      // follows the current one
 	minBytes int64         // bytes of records that the spare must hold; usually 0
-	expected frameSizes    // of the frames that the spare will take
+	expected frameSizes    // sizes of the frames that the spare will take
 	wanted   bool          // maintain must prepare a spare
 	spareErr error         // why the last attempt failed; see setSpareErr
-	tried    time.Time     // when it failed
+	tried    time.Time     // when the last attempt failed
 	prepared chan struct{} // closed when the attempt under way ends
 }
 
@@ -147,7 +147,8 @@ func (w *Writer) ReserveAccepted(n int64) error { return w.reserve(n, 2) }
 
 // reserve checks that n bytes fit while 1/parts of the reserve stays free.
 func (w *Writer) reserve(n, parts int64) error {
-	if n <= w.Limit() && !w.short.Load() { // every request comes here, so the usual case takes no lock
+	if n <= w.Limit() && !w.short.Load() {
+		// Every request comes here, so the usual case takes no lock.
 		return nil
 	}
 	if ahead, err := w.hasPreallocated(n, parts); ahead || err != nil || n <= w.Limit() {

@@ -42,7 +42,7 @@ type Writer struct {
 type batch struct {
 	records   []Record
 	size      int64 // inside a frame
-	rolls     bool  // it has no records, and asks for a new segment
+	rolls     bool  // the batch has no records, and asks for a new segment
 	positions []Position
 	err       error
 	wake      chan bool // capacity 1: false when done, true to lead first

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	blockBytes = 4 << 10   // of common file systems
+	blockBytes = 4 << 10   // block size of common file systems
 	zeroChunk  = 1 << 20   // zeros in one write while a segment is prepared
 	zeroAhead  = 256 << 10 // the most zeros that follow a frame
 
@@ -32,7 +32,8 @@ func (j *Journal) fill(f vfs.File, h header, expected frameSizes) (zeroed bool, 
 	zeroed = !expected.large()
 	if !zeroed {
 		err = f.Allocate(size)
-		zeroed = err != nil && !errors.Is(err, syscall.ENOSPC) // unsupported, or else the writes fail too
+		// Any other error means that Allocate is unsupported, or the writes will fail too.
+		zeroed = err != nil && !errors.Is(err, syscall.ENOSPC)
 	}
 	if zeroed {
 		err = j.writeZeros(f, size)

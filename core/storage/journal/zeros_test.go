@@ -22,7 +22,7 @@ const oddSegment = 600_008
 type spaceFS struct {
 	vfs.FS
 	t                 *testing.T
-	refusal           error // of Allocate
+	refusal           error // error that Allocate returns
 	allocated, zeroed atomic.Int32
 	extensions        atomic.Int32 // writes of frames that reached new blocks
 }

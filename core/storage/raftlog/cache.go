@@ -47,7 +47,8 @@ func (c *cache) add(entries []*raft.Log) {
 			c.evict()
 		}
 		e := *stored
-		if len(entries) > 1 { // they may share the buffer of a request, and one entry would keep all of it alive
+		if len(entries) > 1 {
+			// The entries may share a request's buffer, and one entry would keep all of it alive.
 			e.Data, e.Extensions = bytes.Clone(e.Data), bytes.Clone(e.Extensions)
 		}
 		c.entries = append(c.entries, e)

@@ -65,7 +65,7 @@ type ledger struct {
 	mu      sync.Mutex
 	groups  map[uint32]groupModel
 	group   uint32
-	after   groupModel // of group, if the change takes effect
+	after   groupModel // the group's state if the change takes effect
 	crashes []crash
 }
 

@@ -37,7 +37,7 @@ func appendPositions(to []journal.Position, refs []entryRef) []journal.Position 
 
 // index holds the position of each entry of a log. The zero value is an empty log.
 type index struct {
-	first     uint64 // of positions[0]
+	first     uint64 // log index of positions[0]
 	positions []entryRef
 
 	// moved holds entries that replay found out of order, because MoveForward had copied them. It is nil after endReplay.

@@ -31,7 +31,7 @@ type Log struct {
 	// and in memory. Readers never take it.
 	writeMu   iolock.Mutex
 	admit     func() error // may be nil; guarded by writeMu
-	overdraft Overdraft    // likewise
+	overdraft Overdraft    // may be nil; guarded by writeMu
 
 	refused atomic.Int64 // the bytes for which the last StoreLogs found no space, or 0
 

@@ -61,7 +61,7 @@ type move struct {
 	bytes   int64
 	records []journal.Record
 	entries []uint64 // indexes of the first records
-	keys    []string // of those after
+	keys    []string // keys of the remaining records
 }
 
 // tryAdd adds a record if it still fits; the first always does.

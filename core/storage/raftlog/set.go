@@ -158,7 +158,8 @@ func OpenReadOnly(files vfs.FS, dir string) (*ReadOnly, error) {
 	s := &Set{logs: make(map[uint32]*Log)}
 	j, err := journal.OpenReadOnly(files, dir, func(r journal.Record, p journal.Position) ([]journal.Position, error) {
 		obsolete, err := s.log(r.Group).replay(r, p)
-		if err != nil && r.Kind == kindEntry { // it does not continue its log, so a segment is missing
+		if err != nil && r.Kind == kindEntry {
+			// The entry does not continue its log, so a segment is missing.
 			err = &journal.CorruptionError{File: dir, Offset: int64(p.Offset), Err: err}
 		}
 		return obsolete, err
@@ -169,7 +170,8 @@ func OpenReadOnly(files vfs.FS, dir string) (*ReadOnly, error) {
 	s.journal = j
 	r := &ReadOnly{set: s, Damage: err}
 	for _, group := range s.Groups() {
-		if err := s.logs[group].index.endReplay(); err != nil { // the entries before the gap stay readable
+		if err := s.logs[group].index.endReplay(); err != nil {
+			// The entries before the gap stay readable.
 			r.Damage = errors.Join(r.Damage, fmt.Errorf("wal: group %d: %w", group, err))
 		}
 	}

@@ -50,7 +50,7 @@ func FindFlips(files vfs.FS, dir string, flips flipfs.Flips) error {
 
 // part is the header or a block. The zero value is one whose length is impossible.
 type part struct {
-	size             int // in the file
+	size             int // size in the file
 	payload          int // bytes after the fixed fields that the checksum covers
 	checksumAt       int
 	stored, computed uint32

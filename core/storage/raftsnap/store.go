@@ -40,12 +40,13 @@ type Store struct {
 
 	fs     vfs.FS
 	dir    string
-	serial atomic.Uint64          // makes temporary names unique: two writers may have the same id
-	drafts sync.Map               // the temporary names of the writers that have not ended
-	mu     iolock.Mutex           // serialises commits and their clean-up
-	rooted bool                   // the directory and its parents are durable; guarded by mu
-	newest atomic.Pointer[string] // id of the newest durable snapshot, or ""; nil in a read-only store
-	size   atomic.Int64           // of the newest
+	serial atomic.Uint64 // makes temporary names unique: two writers may have the same id
+	drafts sync.Map      // the temporary names of the writers that have not ended
+	mu     iolock.Mutex  // serialises commits and their clean-up
+	rooted bool          // the directory and its parents are durable; guarded by mu
+	// newest is the id of the newest durable snapshot, or ""; nil in a read-only store.
+	newest atomic.Pointer[string]
+	size   atomic.Int64 // size of the newest snapshot
 }
 
 // Open opens a store, makes its directory, and removes what unfinished writers
@@ -236,7 +237,8 @@ func (s *Store) removeAbandoned(names []string) error {
 		if _, used := s.drafts.Load(name); used || !strings.HasSuffix(name, temporary) {
 			continue
 		}
-		if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) { // its writer may have just removed it
+		// The file's writer may have just removed it.
+		if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove unfinished snapshot: %w", err)
 		}
 	}

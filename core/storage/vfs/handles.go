@@ -12,9 +12,10 @@ type Handles struct {
 	max int
 
 	mu    sync.Mutex
-	byKey map[string]*list.Element // of *handle
+	byKey map[string]*list.Element // element values are *handle
 	order *list.List               // most recent first
-	epoch uint64                   // incremented by Forget and Close; a file opened concurrently is not cached
+	// epoch is incremented by Forget and Close; a file opened concurrently is not cached.
+	epoch uint64
 }
 
 type handle struct {

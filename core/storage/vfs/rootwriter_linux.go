@@ -79,7 +79,7 @@ func pathError(op, name string, err error) error {
 // entry is a name in an open directory.
 type entry struct {
 	dir  int
-	stat unix.Stat_t // of dir
+	stat unix.Stat_t // file status of dir
 	base string
 }
 

@@ -23,7 +23,7 @@ type Watched struct {
 	slots chan struct{}
 
 	mu       sync.Mutex
-	running  list.List // of time.Time: when each operation would have finished at slowestTransfer
+	running  list.List // the time.Time at which each operation would finish at slowestTransfer
 	syncs    int64
 	syncTime time.Duration
 }

@@ -57,7 +57,8 @@ var errSnapshotChanges = store.Unavailable("the document's snapshot keeps changi
 // page ends between two appends. It handles no trim, so it gets the snapshot in place of trimmed updates. The returned page may
 // come with an error.
 func (c Reader) readDocument(ctx context.Context, name stream.Name, r store.ReadRequest, page *store.Page, err error) (*store.Page, error) {
-	if err == nil && r.Earliest && page.From > 0 { // trimmed without a snapshot, before the bucket had the setting
+	if err == nil && r.Earliest && page.From > 0 {
+		// The stream was trimmed without a snapshot, before the bucket had the setting.
 		return page, stream.ErrTrimmed
 	}
 	if err == nil && r.Earliest && isSeeded(&page.Info) {
@@ -105,7 +106,8 @@ func (c Reader) readWithSnapshot(ctx context.Context, info *stream.Info, r store
 	r.From, r.Earliest = info.At(info.Snapshot.At), false
 	r.Max -= min(r.Max-1, uint64(len(header))+snapshot.Len())
 	page, err := c.Reader.Read(ctx, info.Name, r)
-	if err == nil && page.Info.ID != info.ID { // the offset of position 0, or of inherited bytes, also fits a recreated stream
+	if err == nil && page.Info.ID != info.ID {
+		// The offset of position 0, or of inherited bytes, also fits a recreated stream.
 		page.Release()
 		err = store.ErrSnapshotNotFound
 	}

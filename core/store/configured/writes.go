@@ -24,7 +24,8 @@ type Writes struct {
 	Settings Settings
 	Writer   store.Writer
 	Present  store.Reader // reads the latest state
-	NoWait   bool         // for event loops: Mark, CheckUpdates and HasDocuments fail instead of blocking
+	// NoWait makes Mark, CheckUpdates and HasDocuments fail instead of blocking. It is for event loops.
+	NoWait bool
 }
 
 func (w *Writes) find(ctx context.Context, name stream.Name) (namespace.Settings, error) {

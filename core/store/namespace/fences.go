@@ -37,7 +37,8 @@ func (r Registry) Open(ctx context.Context, name stream.Name) error {
 
 // removeStaleFence removes the fence of an earlier bucket of the same name. A group that missed its deletion would keep counting its usage.
 func (r Registry) removeStaleFence(ctx context.Context, name stream.Name, b Bucket) error {
-	fence := stream.Command{Op: stream.OpBucket, Name: name, Bucket: b.Name, Fence: stream.FenceOpen} // no epoch, to query that of the fence
+	// Omit the epoch, to query that of the fence.
+	fence := stream.Command{Op: stream.OpBucket, Name: name, Bucket: b.Name, Fence: stream.FenceOpen}
 	epoch, err := r.Cluster.Apply(ctx, fence)
 	if !errors.Is(err, stream.ErrStaleBucket) || epoch >= uint64(b.Created) {
 		return ignoreConflict(err)
@@ -62,7 +63,7 @@ func (r Registry) clearLeftovers(ctx context.Context, name string, at int64) err
 
 const (
 	maxDeleteTries = 5                      // concurrent creations of streams force a retry
-	longestTry     = 500 * time.Millisecond // bounds the pauses after a try that waited for leftovers
+	longestTry     = 500 * time.Millisecond // caps pauses after a try that waited for leftovers
 )
 
 // Delete deletes a bucket without streams. It returns stream.ErrNoBucket, stream.ErrBucketNotEmpty, ErrBuiltIn, or ErrInUse if
@@ -94,7 +95,8 @@ func (r Registry) tryDelete(ctx context.Context, name string, fenceEpoch *uint64
 	if err != nil {
 		return false, err
 	}
-	if !b.Deleting || b.Epoch <= *fenceEpoch { // otherwise join the deletion in progress, which a new epoch would cancel
+	// If a deletion is in progress, join it, because a new epoch would cancel it.
+	if !b.Deleting || b.Epoch <= *fenceEpoch {
 		b.Deleting = true
 		r.advanceEpoch(&b, *fenceEpoch)
 		if err := r.put(ctx, b); err != nil {
@@ -122,7 +124,8 @@ func (r Registry) tryDelete(ctx context.Context, name string, fenceEpoch *uint64
 		return false, ignoreConflict(err)
 	}
 	fence.Fence = stream.FenceRemoved
-	_, _ = r.Cluster.Apply(ctx, fence) // best effort: a group that misses this only leaks a few bytes
+	// Best effort: a group that misses this only leaks a few bytes.
+	_, _ = r.Cluster.Apply(ctx, fence)
 	if r.Deleted != nil {
 		r.Deleted(ctx, b)
 	}

@@ -66,7 +66,7 @@ type Bucket struct {
 	version uint64
 }
 
-const keyPrefix = "bucket/" // of the entries
+const keyPrefix = "bucket/" // key prefix of the bucket entries
 
 // Registry creates, configures and deletes buckets. Its methods may be called concurrently, on all nodes.
 type Registry struct {
@@ -198,7 +198,8 @@ func (r Registry) put(ctx context.Context, b Bucket) error {
 func (b Bucket) entry() stream.MetadataSet {
 	value, err := json.Marshal(b)
 	if err != nil {
-		panic("namespace: bucket cannot be encoded: " + err.Error()) // it has numbers and booleans only
+		// Unreachable: a bucket has only numbers and booleans.
+		panic("namespace: bucket cannot be encoded: " + err.Error())
 	}
 	return stream.MetadataSet{Key: keyPrefix + b.Name, Value: value}
 }

@@ -17,16 +17,19 @@ var ErrSettings = errors.New("invalid settings")
 
 // Settings configure the streams of a bucket. The zero value disables all settings.
 type Settings struct {
-	TTL        Number `json:"ttl_seconds,omitzero"` // of new streams whose creator names no expiry
+	TTL        Number `json:"ttl_seconds,omitzero"` // default for streams created without an expiry
 	KeepBytes  Number `json:"keep_bytes,omitzero"`  // per stream; earlier bytes are trimmed
-	KeepDays   Number `json:"keep_days,omitzero"`   // likewise, by their age
-	MaxStreams Number `json:"max_streams,omitzero"` // in the bucket
+	KeepDays   Number `json:"keep_days,omitzero"`   // per stream; older bytes are trimmed
+	MaxStreams Number `json:"max_streams,omitzero"` // limit on the streams in the bucket
 	MaxBytes   Number `json:"max_bytes,omitzero"`   // stored in the bucket
 	PublicRead Switch `json:"public_read,omitzero"` // reading its streams takes no credential
 
-	MessageOffsets Switch `json:"message_offsets,omitzero"` // reads add headers.offset to State messages
-	CompactState   Switch `json:"compact_state,omitzero"`   // State streams are folded by type and key
-	Yjs            Switch `json:"yjs,omitzero"`             // binary streams are documents of the Yjs protocol
+	// MessageOffsets means that reads add headers.offset to State messages.
+	MessageOffsets Switch `json:"message_offsets,omitzero"`
+	// CompactState means that State streams are folded by type and key.
+	CompactState Switch `json:"compact_state,omitzero"`
+	// Yjs means that binary streams are documents of the Yjs protocol.
+	Yjs Switch `json:"yjs,omitzero"`
 }
 
 // MinFeatureVersion returns the feature version that all members must support before a bucket gets these settings. An earlier member

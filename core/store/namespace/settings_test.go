@@ -104,7 +104,7 @@ func TestBytesAreKeptForSomeDays(t *testing.T) {
 		}
 		apply(stream.Command{Op: stream.OpBucket, Bucket: "docs", BucketEpoch: 1, Fence: stream.FenceOpen})
 		apply(stream.Command{Op: stream.OpCreate, Expiry: stream.Forever()})
-		var written []int64 // when each byte was
+		var written []int64 // when each byte was written
 		for range rapid.IntRange(100, 600).Draw(t, "hours") {
 			for range rapid.SampledFrom([]int{0, 0, 0, 1, 5}).Draw(t, "bytes") {
 				apply(stream.Command{Op: stream.OpAppend, Data: []byte("x"), ContentType: stream.DefaultContentType})

@@ -48,7 +48,7 @@ type fate int
 const (
 	stops   fate = 17 + iota // the node does, for ever
 	ignored                  // the answer is lost
-	late                     // and the effect comes later
+	late                     // the answer is lost, and the effect comes later
 	fates                    // all others are answered; rapid draws small numbers most
 )
 
@@ -75,7 +75,8 @@ func (w *world) step() {
 		return
 	}
 	t := w.tasks[at]
-	for range rapid.SampledFrom([]int{1, 3, 30}).Draw(w.t, "calls") { // others may do much between two calls of a node
+	for range rapid.SampledFrom([]int{1, 3, 30}).Draw(w.t, "calls") {
+		// Others may do much between two calls of a node.
 		if t.turn <- fate(rapid.IntRange(0, int(fates)).Draw(w.t, "fate")); !<-t.waits {
 			w.tasks = append(w.tasks[:at:at], w.tasks[at+1:]...)
 			return

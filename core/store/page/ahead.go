@@ -26,10 +26,11 @@ type readAhead struct {
 	objects *cold.Reader // nil if the Reader does not read ahead
 	cache   *cold.ReadAhead
 	paged   bool   // the client stops before the tail
-	several bool   // it has had more than one cold span
-	rest    Range  // from the reader's position to its horizon
-	end     uint64 // of the last piece
-	probing bool   // the current piece is beyond the position, as in the search for the end of a page
+	several bool   // the reader has had more than one cold span
+	rest    Range  // the range from the reader's position to its horizon
+	end     uint64 // end of the last piece
+	// probing means that the current piece is beyond the position, as in the search for the end of a page.
+	probing bool
 
 	spans    []stream.Span // the cold spans from the position on, as far as they are located
 	locateAt uint64        // position at which to locate again

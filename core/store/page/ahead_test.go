@@ -65,7 +65,7 @@ type distant struct {
 const (
 	flushed     = 8_000_000 // bytes of an object
 	ampleCache  = 128 << 20
-	smallCache  = 8 << 20 // of a server with 256 MiB
+	smallCache  = 8 << 20 // cache size of a server with 256 MiB
 	wholeStream = stream.MaxOffset
 )
 
@@ -433,7 +433,7 @@ func TestSlowReadersLeaveTheMemoryToOthers(t *testing.T) {
 func TestALoneReaderFetchesNothingTwice(t *testing.T) {
 	for name, row := range map[string]struct {
 		object, page uint64
-		pause        time.Duration // after each 500 kB
+		pause        time.Duration // pause after each 500 kB
 	}{
 		"to the tail":              {3_000_000, wholeStream, 0},
 		"pages of several objects": {3_000_000, 16_000_000, 0},

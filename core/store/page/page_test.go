@@ -61,7 +61,7 @@ func (s *planner) RecordEnds(_ context.Context, at stream.Cold, _ stream.Name, f
 	return slices.Values([]uint64{from + (to-from)/2, to}), nil
 }
 
-const size = 80_000 // of the fork
+const size = 80_000 // size of the fork
 
 // newPlanner has a fork of 10 bytes of a source, which are half cold, then some cold and some hot
 // bytes of its own.

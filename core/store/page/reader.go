@@ -103,7 +103,7 @@ func withReplan[T any](read func(again bool) (T, error)) (T, error) {
 type piece struct {
 	store.Piece
 	reader *Reader
-	to     uint64 // its end
+	to     uint64 // end position of the piece
 	full   bool
 }
 
@@ -169,7 +169,8 @@ func (p *piece) span(ctx context.Context, r *Range, plan *Plan, s *stream.Span) 
 			Name: s.Inherited.Source, ID: s.Inherited.SourceID, From: s.From, To: s.To, Again: r.Again, Records: r.Records,
 		})
 		if r.Records && p.to == s.Inherited.At && !slices.Contains(p.Ends, p.to) {
-			p.Ends = append(p.Ends, p.to) // the fork may inherit only a part of its source's last record
+			// The fork may inherit only a part of its source's last record.
+			p.Ends = append(p.Ends, p.to)
 		}
 		return sourceError(err)
 	case s.Cold != nil:
@@ -230,8 +231,9 @@ type Range struct {
 
 	Ends    bool // return the ends of the records in memory; their data is not needed
 	Records bool // like Ends, but with the data
-	Ahead   bool // only for read-ahead: the plan may omit what is not in cold objects, and waits for no leader
-	Again   bool // a retry: the previous plan may have been stale
+	// Ahead marks a range that is only for read-ahead: the plan may omit what is not in cold objects, and waits for no leader.
+	Ahead bool
+	Again bool // a retry: the previous plan may have been stale
 }
 
 // Planner locates ranges. Plan may be called concurrently.
@@ -244,8 +246,8 @@ type Planner interface {
 // Plan lists the locations of a range.
 type Plan struct {
 	Spans   []stream.Span
-	Ends    []uint64 // of records in memory, ascending, if the range asked for them
-	Objects Objects  // that the cold spans name; nil if there are none
+	Ends    []uint64 // ends of records in memory, ascending, if the range asked for them
+	Objects Objects  // objects that the cold spans name; nil if there are none
 }
 
 // Objects reads cold objects that a plan names. *cold.Pin implements it. Reads may be concurrent.

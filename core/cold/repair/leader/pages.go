@@ -30,7 +30,8 @@ func (n *Node) Objects(ctx context.Context, q repair.Query) (repair.ObjectPage, 
 	defer state.Release()
 	for _, key := range keys {
 		o := s.lacking[key]
-		if id, ok := coldobject.ParseKey(key); ok { // it may have been deleted rightly during the survey
+		if id, ok := coldobject.ParseKey(key); ok {
+			// The object may have been deleted legitimately during the survey.
 			o.Bytes = state.LiveIn(id.In(g.ID())).Bytes
 		}
 		if o.Bytes > 0 || o.Root || len(o.Backups) > 0 {

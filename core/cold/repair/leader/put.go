@@ -17,7 +17,8 @@ func (n *Node) Put(ctx context.Context, group uint32, key string, content []byte
 	if len(content) > repair.MaxObject {
 		return "", refuse("an object has at most %d bytes", repair.MaxObject)
 	}
-	if _, err := n.checkOwner(ctx); err != nil { // unlike a flush, a copy does not wait for the claim of a root
+	// Unlike a flush, a copy does not wait for the claim of a root.
+	if _, err := n.checkOwner(ctx); err != nil {
 		return "", err
 	}
 	if backup, of, ok := manifest.ParseBackupKey(key); ok && of == group {

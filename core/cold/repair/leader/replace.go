@@ -76,8 +76,8 @@ func checkReplacements(with []repair.Replacement) error {
 type mover struct {
 	*Node
 	group      cold.Group
-	conditions map[uint64]condition         // of the objects that it has looked at
-	indexes    map[uint64]*coldobject.Index // of damaged objects; nil for one that is unreadable
+	conditions map[uint64]condition         // conditions of the objects examined so far
+	indexes    map[uint64]*coldobject.Index // indexes of damaged objects; nil if unreadable
 	salvaging  bool                         // the bytes come from the objects themselves
 }
 

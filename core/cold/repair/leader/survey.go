@@ -32,7 +32,7 @@ type survey struct {
 	term     uint64
 	keys     []string // sorted
 	lacking  map[string]repair.Object
-	needed   []string // of the suspects that the query has named
+	needed   []string // keys of the query's suspects that are needed
 	rootLost bool
 	expiry   *time.Timer
 }
@@ -173,7 +173,8 @@ func (v *surveyor) addBackups(ctx context.Context) error {
 func (v *surveyor) addLostPart(ctx context.Context, note cold.BackupNote, exists bool) error {
 	key := manifest.BackupKey(note.BackupID, v.group.ID())
 	if !exists {
-		if c, err := v.probe(ctx, key); err != nil || c == intact { // a change of store copies the parts last
+		// A change of store copies the parts last.
+		if c, err := v.probe(ctx, key); err != nil || c == intact {
 			return err
 		}
 		if lacks, err := v.lacksPart(ctx, v.group.ID(), note.BackupID, note.To); !lacks {
@@ -192,7 +193,8 @@ func (v *surveyor) addPart(ctx context.Context, backup string, root *manifest.Ro
 		return err
 	}
 	for _, key := range keys {
-		if id, _ := coldobject.ParseAnyKey(key); err != nil || key == id.PrivateKey() { // nothing has read the latter
+		if id, _ := coldobject.ParseAnyKey(key); err != nil || key == id.PrivateKey() {
+			// Nothing has read an object with a private key.
 			v.suspects[key] = true
 		}
 	}

@@ -69,7 +69,7 @@ type Compactor struct {
 	mu     sync.Mutex
 	groups []Group // replaced, never changed in place
 
-	stalls sync.Map     // of Stall, by group ID; read on the write path, so not guarded by mu
+	stalls sync.Map     // group ID to Stall; read on the write path, so not guarded by mu
 	grace  atomic.Int64 // see Grace
 
 	appended, copied int64     // Files.Written when mayMove last reset its budget
@@ -79,11 +79,11 @@ type Compactor struct {
 // Stall describes a group whose last snapshot failed, or the copying of its records after that.
 type Stall struct {
 	Cause    error
-	Bytes    int64     // that its log had then
-	Since    time.Time // of the first failure in a row
+	Bytes    int64     // size of the group's log at the time of the failure
+	Since    time.Time // time of the first consecutive failure
 	Repeated bool      // the attempt before it failed too
 
-	horizon uint64 // before which records could not be copied; 0 if the snapshot failed
+	horizon uint64 // records before this could not be copied; 0 if the snapshot failed
 }
 
 const (
@@ -151,7 +151,8 @@ func (c *Compactor) Run(ctx context.Context, files Files) {
 			case <-ctx.Done():
 			case <-time.After(minPause):
 			}
-		} else if files.Short() || c.Grace() > 0 || len(c.stalled()) > 0 { // a pass skips stalled groups while the disk is full
+		} else if files.Short() || c.Grace() > 0 || len(c.stalled()) > 0 {
+			// A pass skips stalled groups while the disk is full.
 			retry = time.After(retryAfter)
 		}
 		select {

@@ -149,7 +149,8 @@ func TestAFailedSnapshotIsReportedAndTriedAgain(t *testing.T) {
 	if stall, stalled := c.Stalled(1); !stalled || stall.Cause != g.fail || stall.Bytes != 2 {
 		t.Errorf("stalled %t: %+v", stalled, stall)
 	}
-	g.fail, actions, files.copied = nil, nil, 1000 // neither old records nor a budget for copies are needed
+	// Neither old records nor a budget for copies are needed.
+	g.fail, actions, files.copied = nil, nil, 1000
 	if err := c.compact(t.Context(), files); err != nil || !slices.Equal(actions, []string{"snapshot 1"}) {
 		t.Errorf("compact: %v, actions %q", err, actions)
 	}

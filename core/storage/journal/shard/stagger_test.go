@@ -14,7 +14,8 @@ import (
 // All groups have records in the first segment, as they do under even load.
 func TestGroupsAndReplicasTakeSnapshotsAtDifferentTimes(t *testing.T) {
 	const groups, limit = 6, 16
-	replicas := make(map[string][]int) // by snapshot: the journal's length when each replica took it
+	// replicas holds, by snapshot, the journal's length when each replica took it.
+	replicas := make(map[string][]int)
 	for _, phase := range []float64{0, 1.0 / 3, 2.0 / 3} {
 		synctest.Test(t, func(t *testing.T) {
 			var actions []string

@@ -85,7 +85,7 @@ func (d *directory) crash(rng *rand.Rand) map[string]*node {
 
 func (n *node) crashContent(rng *rand.Rand) content {
 	data := n.synced.clone()
-	end := n.shortest // of the bytes that can have been overwritten
+	end := n.shortest // end of the bytes that may have been overwritten
 	// What is written after a truncation goes to other blocks, so it does not show if the truncation is undone.
 	if undone := n.shortest < data.size && rng.IntN(2) == 0; !undone {
 		end = grown(rng, n.shortest, n.data.size)

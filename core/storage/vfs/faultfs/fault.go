@@ -11,7 +11,8 @@ type Rule struct {
 	Op    Op
 	Match string // substring of the name, empty for every file
 	Nth   int    // fail only this match, counted from 1 after Inject
-	Short int    // for OpWrite and OpSync: bytes written before the error; a sync counts whole dirty pages
+	// Short is the number of bytes that OpWrite or OpSync writes before the error. A sync counts whole dirty pages.
+	Short int
 	Err   error
 
 	seen int

@@ -41,8 +41,8 @@ type Op string
 
 // The operations. Only those that change the file system are observed.
 const (
-	OpCreate   Op = "create" // also a Lock that makes its file
-	OpMkdir    Op = "mkdir"  // each directory that MkdirAll makes
+	OpCreate   Op = "create" // includes a Lock that creates its file
+	OpMkdir    Op = "mkdir"  // once per directory that MkdirAll creates
 	OpOpen     Op = "open"
 	OpRead     Op = "read"
 	OpWrite    Op = "write"
@@ -56,8 +56,8 @@ const (
 // FS is the file system. All methods may be called concurrently.
 type FS struct {
 	mu       sync.Mutex
-	root     *node // of absolute paths
-	working  *node // of relative paths
+	root     *node // base of absolute paths
+	working  *node // base of relative paths
 	rules    []*Rule
 	counts   map[Op]int
 	faults   int // see Faults

@@ -86,7 +86,7 @@ func (n *node) truncate(size int64) {
 	maps.DeleteFunc(n.holes, func(i int64, _ bool) bool { return i >= pages })
 	maps.DeleteFunc(n.dirty, func(i int64, _ *page) bool { return i >= pages })
 	if n.dirty[size/PageSize] != nil {
-		n.dirty[size/PageSize] = nil // that version has bytes beyond the new end
+		n.dirty[size/PageSize] = nil // the saved version has bytes beyond the new end
 	}
 	for i := int64(len(n.data.pages)); i < pages; i++ {
 		if n.holes == nil {

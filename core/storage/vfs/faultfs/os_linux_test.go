@@ -84,7 +84,7 @@ func (u *user) step() string {
 	case 9:
 		size, err := u.fs.Stat(name)
 		if u.lists(name) {
-			size = 0 // that of a directory depends on the file system
+			size = 0 // a directory's size depends on the file system
 		}
 		return describe(err, "stat", name, size)
 	case 10:

@@ -38,8 +38,8 @@ type FS struct {
 
 	mu      iolock.Mutex
 	counted time.Time
-	used    int64 // by the directory, at that time
-	free    int64 // of the volume, likewise
+	used    int64 // bytes used by the directory at the last count
+	free    int64 // free bytes on the volume at the last count
 }
 
 // New limits a directory, which need not exist yet, to quota bytes.
@@ -57,7 +57,8 @@ func (q *FS) Free(dir string) (int64, error) {
 		return 0, err
 	}
 	if free == 0 {
-		if size, err := q.Disk.Volume(dir); err == nil && size == 0 { // an unlimited volume reports no free space
+		if size, err := q.Disk.Volume(dir); err == nil && size == 0 {
+			// An unlimited volume reports no free space.
 			return max(q.quota-Size(q.Disk, q.dir), 0), nil
 		}
 	}

@@ -155,7 +155,8 @@ func TestAnotherHardLinkKeepsItsContent(t *testing.T) {
 		if copied, err := os.ReadFile(linked + ".copy"); err != nil || !bytes.Equal(copied, content()) {
 			t.Errorf("the copy has %d bytes: %v", len(copied), err)
 		}
-		if p.Usage()[pacer.Deletion].Busy == 0 && runtime.GOOS == "linux" { // no other system tells who has a file open
+		// Only Linux reports who has a file open.
+		if p.Usage()[pacer.Deletion].Busy == 0 && runtime.GOOS == "linux" {
 			t.Error("the file without another link was freed at once")
 		}
 	})
