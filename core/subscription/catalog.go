@@ -87,7 +87,8 @@ func (c catalog) createOrConfirm(ctx context.Context, head wake.Subscription, ex
 	case d.Head.Base == head.Base && (d.Head.Tenant != "" || head.Tenant == ""):
 		return false, nil
 	}
-	d.Head.Base, d.Head.Tenant = head.Base, cmp.Or(d.Head.Tenant, head.Tenant) // earlier releases store no tenant
+	// Earlier releases store no tenant.
+	d.Head.Base, d.Head.Tenant = head.Base, cmp.Or(d.Head.Tenant, head.Tenant)
 	return false, c.commit(ctx, d)
 }
 
@@ -156,11 +157,11 @@ func checkID(id string) error {
 // Description is a subscription as clients see it.
 type Description struct {
 	wake.Subscription
-	Streams []wake.Link // in the order of paths
-	KeyID   string      // of the current webhook signing key
-	Stalled bool        // this node drives it, and cannot read its streams or commit
+	Streams []wake.Link // sorted by path
+	KeyID   string      // id of the current webhook signing key
+	Stalled bool        // this node is the driver, and cannot read the streams or commit
 	Work    *Work       // nil if its streams could not be read in time
-	Pending []Pending   // the streams of Work, in the order of paths; new ones are not in Streams yet
+	Pending []Pending   // the streams of Work, sorted by path; new ones are not in Streams yet
 }
 
 // Pending is the work of one stream.
@@ -239,7 +240,7 @@ func (c catalog) Describe(ctx context.Context, id string) (Description, error) {
 type Query struct {
 	Bucket string
 	Scope  Scope
-	Prefix string // of their ids
+	Prefix string // prefix of the subscription ids
 	After  string // id after which the page begins
 	Limit  int    // positive
 }
@@ -253,11 +254,13 @@ func (c catalog) Select(ctx context.Context, q Query) (found []wake.Subscription
 	}
 	a := &allowance{memory: c.memory}
 	defer a.release()
-	if err := a.use(ctx, c.inbox.driven.Load()*streamWork); err != nil { // the records of all nodes, and those of the page decoded
+	// This covers the records of all nodes, and the decoded records of the page.
+	if err := a.use(ctx, c.inbox.driven.Load()*streamWork); err != nil {
 		return nil, false, err
 	}
 	prefix := q.Prefix
-	if len(q.Scope) == 1 && strings.HasPrefix(strings.TrimSuffix(q.Scope[0], "*"), prefix) { // a tenant does not read the records of others
+	if len(q.Scope) == 1 && strings.HasPrefix(strings.TrimSuffix(q.Scope[0], "*"), prefix) {
+		// A tenant does not read the records of others.
 		prefix = strings.TrimSuffix(q.Scope[0], "*")
 	}
 	records := make(map[string][]byte)

@@ -29,7 +29,7 @@ type chaos struct {
 	random *rand.Rand
 	faulty atomic.Bool
 	faults atomic.Uint64
-	claim  *subscription.Claim // of the pull-wake subscription, when one is held
+	claim  *subscription.Claim // the claim held on the pull-wake subscription, or nil
 }
 
 func newChaos(w *world, seed uint64) *chaos {
@@ -166,7 +166,8 @@ func (c *chaos) wantAllAcknowledged(id string) {
 	for _, link := range d.Streams {
 		acked[link.Path] = link.Acked.Position
 	}
-	infos, _, err := c.streams.List(context.Background(), "v1/events/", subscription.Cursor{}) // they fit in one step
+	// The streams fit in one step.
+	infos, _, err := c.streams.List(context.Background(), "v1/events/", subscription.Cursor{})
 	c.check(err)
 	for _, info := range infos {
 		if path := info.Name.Path(); acked[path] != info.Tail {

@@ -26,7 +26,7 @@ type creations struct {
 // creation is one that is under way, or whose refusal no client has got yet.
 type creation struct {
 	head   wake.Subscription
-	term   uint64 // in which this node led the subscription's group when it began
+	term   uint64 // this node's term as leader of the subscription's group at the start
 	cancel context.CancelFunc
 	joined chan struct{} // has an element if a request may have begun to wait
 	done   chan struct{}
@@ -106,7 +106,8 @@ func (c *creations) join(head wake.Subscription, create createFunc) *creation {
 		x.err = create(ctx, func(ctx context.Context) error { return c.awaitRequest(ctx, x) })
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if !errors.Is(x.err, ErrLimit) { // a retry finds the subscription, or deserves another attempt
+		if !errors.Is(x.err, ErrLimit) {
+			// A retry finds the subscription, or deserves another attempt.
 			c.forget(x)
 		}
 		close(x.done)

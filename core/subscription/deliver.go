@@ -17,14 +17,14 @@ import (
 
 // delivery is a wake under way, or a written wake event.
 type delivery struct {
-	entry  *entry            // like the flags, of the scheduler's goroutine
-	head   wake.Subscription // when the delivery was decided
+	entry  *entry            // the scheduler's goroutine owns the entry and the flags
+	head   wake.Subscription // the record at the time the delivery was decided
 	cancel context.CancelFunc
 	begun  bool           // the attempt and its lease have begun
 	event  *stream.Offset // end of the wake event, once it is written
 
 	repeats int       // earlier events of the same wake
-	again   time.Time // when the event is written again, unless the wake is claimed; by the monotonic clock
+	again   time.Time // monotonic time to write the event again, unless the wake is claimed
 }
 
 // linksPerSlot returns the number of links for which a delivery takes one slot: the request may list up to mostShown of them,
@@ -48,7 +48,8 @@ func (s *scheduler) deliver(e *entry, head wake.Subscription) {
 	e.delivery = d
 	pool, target := s.route(head)
 	size := 1
-	if head.Config.Type == wake.Webhook { // one request must not take the slots that a share leaves to others
+	if head.Config.Type == wake.Webhook {
+		// One request must not take the slots that a share leaves to others.
 		size += min(min(head.Links, mostShown)/s.options.Limits.linksPerSlot(), s.options.Limits.Deliveries/4)
 	}
 	pool.take(head.Tenant, target, size, func(release func()) {
@@ -118,7 +119,7 @@ type sent struct {
 	views   []wake.View
 	done    bool
 	event   *stream.Offset    // end of a wake event
-	failure wake.WebhookError // of a request that was sent
+	failure wake.WebhookError // error of a request that was sent
 }
 
 // send records the attempt, then delivers the wake.
@@ -164,7 +165,8 @@ func (dl deliverer) attempt(ctx context.Context, head wake.Subscription, repeate
 				return finish(ctx, d)
 			}
 		}
-		if d.Head.Late(dl.options.now()) { // last, because reading the streams may take longer than a lease
+		// This check comes last, because reading the streams may take longer than a lease.
+		if d.Head.Late(dl.options.now()) {
 			d.Set(d.Head.Attempt(dl.options.now()))
 		}
 		return nil

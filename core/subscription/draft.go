@@ -89,7 +89,8 @@ func (d *draft) readAll(ctx context.Context) error {
 		return nil
 	}
 	links := int64(d.Head.Links)
-	if err := d.allowance.expect(ctx, links*(linkWork+2*streamWork)); err != nil { // their tails mostly follow
+	// The tails of the links are usually read next.
+	if err := d.allowance.expect(ctx, links*(linkWork+2*streamWork)); err != nil {
 		return err
 	}
 	d.allowance.used += links * linkWork

@@ -17,7 +17,7 @@ const Extension = "worker-v1"
 type Terms struct {
 	LeaseTTL *int64 // in milliseconds; nil for the configured length
 	Closes   bool   // see wake.Subscription.Closes
-	WakeID   string // of the worker's lease, if it only asks for a fresh token
+	WakeID   string // wake id of the worker's lease, if it only asks for a fresh token
 }
 
 // reissue returns the worker's current lease with a fresh token. Only a claim does so, because it needs the client's
@@ -47,7 +47,8 @@ type Attempt struct {
 
 func (a Attempt) stored(now int64) wake.Attempt {
 	stored := wake.Attempt{Count: a.Count, Crashes: a.Crashes, Running: a.Running, Error: wake.CutError(a.Error)}
-	if failed := !a.Running && (a.Count > 0 || a.Error != ""); failed || a.RetryIn > 0 { // it also orders the retries
+	if failed := !a.Running && (a.Count > 0 || a.Error != ""); failed || a.RetryIn > 0 {
+		// The retry time also orders the retries.
 		stored.RetryAt = now + int64(min(a.RetryIn, wake.MaxRetry))
 	}
 	return stored

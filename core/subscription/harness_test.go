@@ -32,7 +32,8 @@ type world struct {
 	deaf     bool         // appends are not reported
 	ahead    atomic.Int64 // nanoseconds by which the manager's clock is wrong
 
-	handedOver func(ctx context.Context, id string) error // told of what is handed over; nil refuses it
+	// handedOver is called for each handover. If it is nil, handovers are refused.
+	handedOver func(ctx context.Context, id string) error
 }
 
 // inWorld runs a test in virtual time.

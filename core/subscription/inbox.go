@@ -12,7 +12,7 @@ import (
 
 // inbox is how other goroutines reach the scheduler. Methods may be called concurrently.
 type inbox struct {
-	ctx    context.Context // of all background work
+	ctx    context.Context // context of all background work
 	calls  chan func(*scheduler)
 	driven atomic.Int64 // number of the scheduler's entries
 	failed atomic.Int64 // number of those that cannot do their work

@@ -11,7 +11,7 @@ import (
 // A pattern takes few nodes, however many segments it has: those before its first wildcard share one.
 type index struct {
 	root  node
-	steps uint64 // of all lookups; marks the nodes reached by the current step
+	steps uint64 // step count of all lookups; marks the nodes reached by the current step
 }
 
 type node struct {

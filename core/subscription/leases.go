@@ -29,7 +29,7 @@ type StreamView struct {
 	Pending bool   `json:"has_pending"`
 	Skipped uint64 `json:"skipped_bytes,omitempty"`
 
-	Closed  bool     `json:"closed,omitempty"` // like Attempt, only with the Extension
+	Closed  bool     `json:"closed,omitempty"` // Closed and Attempt need the Extension
 	Attempt *Attempt `json:"attempt,omitempty"`
 }
 
@@ -84,7 +84,8 @@ func (l leases) claim(ctx context.Context, d *draft, worker string, terms Terms)
 		return l.reissue(ctx, d.Head, worker, terms.WakeID)
 	}
 	wakeID := newWakeID()
-	if _, err := d.Head.Claim(l.options.now(), worker, wakeID); err != nil { // before any stream is read
+	// Try the claim before any stream is read.
+	if _, err := d.Head.Claim(l.options.now(), worker, wakeID); err != nil {
 		return Claim{}, err
 	}
 	lease, err := d.Agree(terms.Closes, terms.LeaseTTL)
@@ -134,23 +135,25 @@ type Report struct {
 	Done       bool
 
 	// These and Ack.Closed are ignored unless the claim has named the Extension.
-	Attempts    []AttemptAt // applied after the acks
-	List        bool        // the running attempts are all that the worker handles, and it asks for more; ignored with Done
-	KeepSkipped bool        // Done ends no report of skipped bytes, because the worker acknowledges those that it has handled
+	Attempts []AttemptAt // applied after the acks
+	// List asks for more work, and says that the running attempts are all that the worker handles. It is ignored with Done.
+	List bool
+	// KeepSkipped keeps Done from ending reports of skipped bytes, because the worker acknowledges those that it has handled.
+	KeepSkipped bool
 }
 
 // Progress is the result of a Report.
 type Progress struct {
 	NextWake bool     // another wake follows
 	Stale    []string // streams whose attempts were not recorded
-	List     *List    // if the report has asked for it
+	List     *List    // nil unless the report has asked for a list
 }
 
 // Ack is the offset up to which a stream is processed.
 type Ack struct {
 	Stream string
 	Offset string
-	Closed bool // so is its close
+	Closed bool // the stream's close is processed too
 }
 
 // Ack applies a pull-wake worker's acks, and extends its lease or, if it is done, ends it. Errors wrap ErrNotFound, ErrTooFast, keys.ErrTokenInvalid,
@@ -182,7 +185,7 @@ func (l leases) report(ctx context.Context, id string, kind wake.Kind, r Report,
 		return Progress{}, err
 	}
 	var committed func()
-	var wait time.Duration // for the turn that it has reserved
+	var wait time.Duration // time until the report's reserved turn
 	stage := func(d *draft) (err error) {
 		if err := cmp.Or(expect(d.Head, kind), authorize(d.Head, grant, r)); err != nil {
 			return err
@@ -334,7 +337,8 @@ func stageAck(ctx context.Context, d *draft, ack Ack) (check func() error, err e
 		return nil, fmt.Errorf("%w: %w", wake.ErrInvalidOffset, err)
 	}
 	path := wake.NormalisePath(ack.Stream)
-	if _, ok := d.Links.Get(path); !ok && d.MayBeMarked(path) { // an earlier ack may have dropped the link
+	if _, ok := d.Links.Get(path); !ok && d.MayBeMarked(path) {
+		// An earlier ack may have dropped the link.
 		if err := d.readUnlinked(ctx, []string{path}); err != nil {
 			return nil, err
 		}
@@ -350,7 +354,8 @@ func stageAck(ctx context.Context, d *draft, ack Ack) (check func() error, err e
 func checkOffset(ctx context.Context, streams Streams, name stream.Name, offset stream.Offset) error {
 	switch err := streams.Check(ctx, name, offset); {
 	case errors.Is(err, stream.ErrNotFound), errors.Is(err, stream.ErrGone), errors.Is(err, stream.ErrForeignOffset):
-		return nil // It was deleted after its tail was read. The cursor is that of the deleted stream, so moving it does no harm.
+		// The stream was deleted after its tail was read. The cursor is that of the deleted stream, so moving it does no harm.
+		return nil
 	case errors.Is(err, stream.ErrTrimmed):
 		return nil // since the worker read it; the next wake skips to a message that is left
 	case errors.Is(err, stream.ErrOffset):

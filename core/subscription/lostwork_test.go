@@ -202,7 +202,8 @@ func TestReportsHaveALimit(t *testing.T) {
 			w.wantErr(err, wake.ErrFenced)
 		}
 		began := time.Now()
-		for range subscription.ReportBurst + seconds*subscription.ReportsPerSecond - 1 { // one at a time: they wait
+		// Reports that are sent one at a time wait.
+		for range subscription.ReportBurst + seconds*subscription.ReportsPerSecond - 1 {
 			_, err := w.Ack(w.t.Context(), "s", report(c, false))
 			w.check(err)
 		}
@@ -235,7 +236,8 @@ func TestATimelyRenewalDoesNotWait(t *testing.T) {
 		w.streams.Write("events/a", "123")
 		c := w.claim("s", "worker")
 		var flood sync.WaitGroup
-		for range subscription.ReportBurst + subscription.ReportsPerSecond { // invalid, so that none renews the lease
+		// The reports are invalid, so that none renews the lease.
+		for range subscription.ReportBurst + subscription.ReportsPerSecond {
 			flood.Go(func() { _, _ = w.Ack(w.t.Context(), "s", report(c, false, w.ack("events/a", 9))) })
 		}
 		time.Sleep(300 * time.Millisecond)

@@ -126,7 +126,7 @@ func (m *Manager) patrol() {
 // Stats counts the subscriptions that a node drives.
 type Stats struct {
 	Driven  int64
-	Failed  int64 // that cannot do their work
+	Failed  int64 // subscriptions that cannot do their work
 	Skipped int64 // bytes that were trimmed before they were acknowledged, since the start
 }
 

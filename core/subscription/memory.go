@@ -14,13 +14,13 @@ import (
 
 // memory divides Limits.Memory and Limits.Work. DESIGN.md lists the parts.
 type memory struct {
-	limit     int64        // of the metadata entries
+	limit     int64        // memory limit of the metadata entries
 	inherited atomic.Int64 // see Manager.Inherit
-	reserved  atomic.Int64 // for entries that are staged and not yet committed
+	reserved  atomic.Int64 // bytes of entries that are staged and not yet committed
 
 	workLimit int64
-	work      *semaphore.Weighted // for what operations read and build
-	overdraft chan struct{}       // has an element while one operation uses what it needs, whatever is free
+	work      *semaphore.Weighted // memory for what operations read and build
+	overdraft chan struct{}       // has an element while one operation may exceed the free memory
 
 	awaitWork, awaitOverdraft atomic.Int32 // operations that wait for each
 }
@@ -37,10 +37,10 @@ const unlimited = math.MaxInt64 / 8
 
 // Estimates of what an operation holds, in bytes.
 const (
-	linkWork    = 320     // for a link that it has read, without the error of its attempt
-	streamWork  = 1408    // for the tail, the view and the staged link of a stream, without the copies of its path
-	listingWork = 2 << 20 // for one step of a listing
-	freeWork    = 8 << 10 // is not counted, because the limits of connections and deliveries bound the sum
+	linkWork    = 320     // one loaded link, without the error of its attempt
+	streamWork  = 1408    // a stream's tail, view and staged link, without the copies of its path
+	listingWork = 2 << 20 // one step of a listing
+	freeWork    = 8 << 10 // uncounted amount; the connection and delivery limits bound the sum
 	minGrant    = 64 << 10
 )
 
@@ -125,7 +125,8 @@ func (a *allowance) release() {
 // Reserve reserves memory for metadata entries that the draft adds, provided that so many spare bytes stay free. The error wraps ErrLimit.
 func (d *draft) Reserve(bytes, spare int64) error {
 	a := d.allowance
-	reserved := a.memory.reserved.Add(bytes) // first, so that a commit which ends meanwhile is counted at least once
+	// Reserve first, so that a commit which ends meanwhile is counted at least once.
+	reserved := a.memory.reserved.Add(bytes)
 	used, limit := d.store.metadata.Memory(Home(d.Head.ID))
 	limit = min(limit, a.memory.limit)
 	extra := min(max(a.memory.inherited.Load()-limit/2, 0), limit)

@@ -23,7 +23,7 @@ type notification struct {
 }
 
 const (
-	streamsRoom = wake.MaxWebhookBody - 4<<10 // the rest is for the ids, the callback's URL and the token
+	streamsRoom = wake.MaxWebhookBody - 4<<10 // leaves room for the ids, callback URL and token
 	mostShown   = streamsRoom / 128           // no stream's entry is shorter than that
 )
 

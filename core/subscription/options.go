@@ -31,15 +31,15 @@ type Options struct {
 	// Paused stops all deliveries: no webhook is called, and no wake event is written. The work stays pending.
 	Paused bool
 
-	TokenTTL time.Duration // of callback and claim tokens; 24 h
+	TokenTTL time.Duration // lifetime of callback and claim tokens; 24 h
 }
 
 // Limits bound what subscriptions may hold. The zero value of a field means its default.
 type Limits struct {
-	Subscriptions int // that one node drives; 20,000, so that one tenant can have 10,000
+	Subscriptions int // subscriptions that one node drives; 20,000, so one tenant can have 10,000
 	Links         int // streams of one subscription that are not finished; 10,000
-	Deliveries    int // webhook requests under way at once, and as many again that failed before; 192
-	Hints         int // streams with appends that were not yet looked at; 65,536, or as many as Work allows
+	Deliveries    int // concurrent webhook requests, and as many again that failed before; 192
+	Hints         int // streams with unexamined appends; 65,536, or as many as Work allows
 
 	// Memory limits the metadata entries of all replicas, in bytes of stream.MetadataMemory. The default is no limit. See also Manager.Inherit.
 	Memory int64
@@ -58,7 +58,7 @@ const (
 const (
 	ReportsPerSecond = 200
 	ReportBurst      = 1000
-	maxReportWait    = time.Second // a worker that sends one at a time is slowed down, but never refused
+	maxReportWait    = time.Second // a worker that reports serially is slowed, but never refused
 )
 
 // workers is the number of concurrent reconciliations, and of concurrent handovers. They wait for commits, not for the CPU.

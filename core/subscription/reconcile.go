@@ -27,13 +27,13 @@ type job struct {
 	patternsVersion uint64 // see entry.patternsVersion
 	sent            string
 	event           *stream.Offset // end of the wake event of sent, if that was written
-	again           time.Time      // when that event is written again
+	again           time.Time      // when the wake event is written again
 	dirty           state.Dirty
 	backlog         state.Backlog
 	settle          bool // see entry.unsettled
 	stalePatterns   bool // see entry.stalePatterns
 
-	listed  bool        // the reconciliation has taken its step of a listing; a conflict does not repeat it
+	listed  bool        // the step of a listing has been taken; a conflict does not repeat it
 	deleted wake.Blocks // marks of streams that this listing did not find
 }
 
@@ -58,7 +58,8 @@ func (r reconciler) reconcile(j job) (o outcome, err error) {
 	}
 	o.committed, err = r.update(r.inbox.ctx, j.id, r.withPriority(j.id, func(d *draft) error {
 		now := r.options.now()
-		if head, changed := d.Head.Bounded(now); changed { // stored, or it would recede with each reconciliation
+		if head, changed := d.Head.Bounded(now); changed {
+			// Store the bound, or it would recede with each reconciliation.
 			d.Set(head)
 		}
 		o = outcome{step: d.Head.Next(now, j.sent != "" && j.sent == d.Head.WakeID)}
@@ -93,7 +94,8 @@ func (r reconciler) stage(ctx context.Context, d *draft, j *job, o *outcome) (er
 	}
 	o.backlog, o.discovered = j.backlog, idle || j.listed || in.Large() || atLimit
 	if o.discovered {
-		d.Deferring = d.Head.Listed // a commit that takes so long to prepare would lose against each ack of a busy worker
+		// A commit that takes so long to prepare would lose against each ack of a busy worker.
+		d.Deferring = d.Head.Listed
 		if o.backlog, err = discover(ctx, d, j.backlog, in); err != nil {
 			return err
 		}

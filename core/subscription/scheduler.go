@@ -24,7 +24,7 @@ type scheduler struct {
 	reconciler reconciler
 	deliverer  deliverer
 
-	follower    *feed.Follower // of the streams in the index
+	follower    *feed.Follower // follows the streams in the index
 	hints       *feed.Queue
 	entries     map[string]*entry
 	index       index
@@ -34,38 +34,39 @@ type scheduler struct {
 	reconciling *slots
 	handingOver *slots
 	events      *slots // wake events, by stream
-	webhooks    *slots // by endpoint
+	webhooks    *slots // webhook requests, by endpoint
 	retries     *slots // webhooks of subscriptions whose last delivery failed, by endpoint
 }
 
 // entry is the scheduler's state of one subscription.
 type entry struct {
 	id              string
-	term            uint64   // in which this node leads its metadata entries
-	patterns        []string // in the index; never changed in place
+	term            uint64   // this node's term as leader of the subscription's group
+	patterns        []string // the patterns in the index; never changed in place
 	patternsVersion uint64   // version of the record when they were read
 	tenant          string
-	wakeStream      stream.Name // that is followed for it
+	wakeStream      stream.Name // the wake stream that the scheduler follows
 
-	bucketCreated int64 // at the last reconciliation
+	bucketCreated int64 // the bucket's creation time, as of the last reconciliation
 
-	dirty     state.Dirty // for the next reconciliation
-	checking  state.Dirty // of the reconciliation under way
+	dirty     state.Dirty // streams for the next reconciliation
+	checking  state.Dirty // streams of the reconciliation under way
 	backlog   state.Backlog
 	waiting   int64 // memory of these three and of the shortlist, as scheduler.waiting counts it
-	freeLinks int   // at the last reconciliation
+	freeLinks int   // room for further links at the last reconciliation
 
 	reported int       // changes of its streams since it was last made to list them
-	listedAt time.Time // when that was
+	listedAt time.Time // when a listing of the streams was last requested
 
-	shortlist     *shortlist // nil unless the holder of the lease asks for work; dropped whenever it may be incomplete
-	stalePatterns bool       // the shortlist needs the patterns to be read before the end of the lease
-	leased        bool       // at the last reconciliation
+	// shortlist is nil unless the holder of the lease asks for work. It is dropped whenever it may be incomplete.
+	shortlist     *shortlist
+	stalePatterns bool // the shortlist needs the patterns to be read before the lease ends
+	leased        bool // a lease was held at the last reconciliation
 
 	due     bool // needs a reconciliation
 	busy    bool // a reconciliation, or the handover to another node, is under way
-	idle    bool // has nothing to do until the next append to its streams
-	changed bool // by this node, which has to tell the node that drives it
+	idle    bool // there is nothing to do until the next append to the streams
+	changed bool // this node has changed the subscription, and must tell its driver
 	dropped bool
 
 	unsettled bool // a commit may still be applied, so the next reconciliation settles that first
@@ -73,13 +74,13 @@ type entry struct {
 	stalled    bool // the last reconciliation failed
 	unrecorded bool // the outcome of the last delivery could not be committed
 	failing    bool // the record has a failure
-	counted    bool // in inbox.failed
+	counted    bool // inbox.failed includes this subscription
 
 	delivery  *delivery
 	timer     *time.Timer
 	reports   *rate.Limiter // nil before the first
-	throttled time.Time     // until then changed streams wait, see scheduler.enqueueThrottled
-	contended time.Time     // until then reports wait for a contender
+	throttled time.Time     // changed streams wait until this time; see scheduler.enqueueThrottled
+	contended time.Time     // reports wait for a contender until this time
 }
 
 // sent returns the id of the wake that this process has sent or is sending.
@@ -314,7 +315,8 @@ func keysOf(patterns []string) (keys []feed.Key) {
 		if wild {
 			keys = append(keys, feed.Prefix(fixed))
 		}
-		keys = append(keys, feed.Stream(stream.Name(strings.TrimSuffix(fixed, "/")))) // "a/**" also selects "a"
+		// "a/**" also selects "a".
+		keys = append(keys, feed.Stream(stream.Name(strings.TrimSuffix(fixed, "/"))))
 	}
 	return keys
 }

@@ -70,8 +70,8 @@ func (s *scheduler) shortlistLinks(id string, staged map[string]*wake.Link) {
 type survey struct {
 	began   time.Time
 	list    *shortlist           // nil if another node drives the subscription
-	paths   map[string]candidate // of the list
-	lead    state.Ranked         // of the list
+	paths   map[string]candidate // copy of list.paths
+	lead    state.Ranked         // copy of list.lead
 	all     bool                 // all links have to be read
 	backlog state.Backlog
 	dirty   state.Dirty
@@ -100,7 +100,8 @@ func (x *inbox) survey(head wake.Subscription) (v survey) {
 		v.list = e.shortlist
 		if v.list != nil {
 			v.paths, v.lead, v.all = maps.Clone(v.list.paths), v.list.lead, v.began.After(v.list.rescan)
-			if v.all && !v.list.rescan.IsZero() { // a scan that times out must not fail each request
+			if v.all && !v.list.rescan.IsZero() {
+				// A scan that times out must not fail each request.
 				v.list.rescan = v.began.Add(patrol)
 			}
 		}

@@ -7,7 +7,7 @@ import "slices"
 // for clients that may use every id. Only its names are limited.
 type slots struct {
 	free    int
-	tenants map[string]*share // that have or want slots
+	tenants map[string]*share // tenants that have or want slots
 	turn    uint64            // number of tasks that have had to wait
 }
 

@@ -41,7 +41,7 @@ type trio struct {
 	seats    [3]*seat
 	streams  *subscriptiontest.Streams
 	endpoint *subscriptiontest.Endpoint
-	asked    int // who is taken for the leader
+	asked    int // index of the presumed leader
 	refusals int
 }
 

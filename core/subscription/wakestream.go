@@ -48,7 +48,7 @@ func causeOf(err error) wake.Failure {
 // wakeStream is a stream that takes the wake events of some entries. The scheduler follows it to learn that it is deleted or
 // created. Appends do not reach the entries, because thousands may share the stream.
 type wakeStream struct {
-	incarnation uint64 // in the last report; 0 if that is unknown or the stream is gone
+	incarnation uint64 // last reported incarnation; 0 if unknown or if the stream is gone
 	entries     map[*entry]struct{}
 }
 

@@ -156,7 +156,8 @@ func (f Failure) Elect(ctx context.Context, self string, groups []Replica) {
 	left, turns := f.candidates(self, groups)
 	for _, c := range left {
 		if c.survivors == 2 {
-			defer time.AfterFunc(turnTimeout, c.Compete()) // the other voter's turn may be just beginning
+			// The other voter's turn may be just beginning.
+			defer time.AfterFunc(turnTimeout, c.Compete())
 		}
 	}
 	for turn := 0; turn < turns && len(left) > 0 && ctx.Err() == nil; turn++ {
@@ -181,7 +182,7 @@ func (f Failure) affects(r Replica) bool {
 // candidate is this node's replica of a group that needs a new leader.
 type candidate struct {
 	Replica
-	turn, survivors int // this node's place in the campaign order, and the number of surviving voters
+	turn, survivors int // this node's place in the campaign order; number of surviving voters
 }
 
 // candidates selects the groups in which this node should campaign: those that need a new leader, and in which this node is a voter.

@@ -14,7 +14,7 @@ import (
 // answers takes what is answered to calls that nobody waits for.
 type answers struct {
 	given [][]byte
-	sent  int // of given, when they went out last
+	sent  int // length of given when the answers last went out
 }
 
 // Answer implements forward.Reply.

@@ -28,9 +28,9 @@ type cluster struct {
 
 // host is one node: what a Server reaches, and what a group reports to.
 type host struct {
-	forward.Node // what other nodes ask of replicas here
+	forward.Node // serves other nodes' calls to the local replicas
 	id           string
-	skew         time.Duration // of its clock
+	skew         time.Duration // offset of the node's clock
 	local        *raftgroup.Engine
 	engine       *forward.Engine
 	notices      *forward.Notices

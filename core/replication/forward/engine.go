@@ -108,7 +108,8 @@ func mayRepeat(c *stream.Command, err error) bool {
 	case group.MissedLeader(err):
 		return true
 	case errors.Is(err, group.ErrShutdown):
-		return errors.As(err, &remote) // retry only if the leader's node is shutting down, not this one
+		// Retry only if the leader's node is shutting down, not this one.
+		return errors.As(err, &remote)
 	}
 	return false
 }
@@ -152,7 +153,7 @@ type sender struct {
 	id      uint32
 	calls   rpc.Caller
 	counts  *Stats
-	buffers buffer.Pool  // for encoded commands
+	buffers buffer.Pool  // buffers for encoded commands
 	tracer  trace.Tracer // nil disables tracing
 	left    func() bool  // set by Leave; may be nil
 
@@ -237,10 +238,11 @@ func callError(err error) error {
 // whose mutex guards all fields. Resetting a timer for each call would be costly, so one timer keeps running across
 // calls. Whenever it fires, onTimer checks how long the current call has taken.
 type callWatch struct {
-	current     *batch    // the call in flight, or nil
-	began       time.Time // when the call in flight was sent
-	slow        bool      // the call in flight has taken longer than hedgeDelay
-	silentSince time.Time // start of the current series of unanswered calls; zero after a response, and while idle
+	current *batch    // the call in flight, or nil
+	began   time.Time // when the call in flight was sent
+	slow    bool      // the call in flight has taken longer than hedgeDelay
+	// silentSince is the start of the current series of unanswered calls. It is zero after a response, and while idle.
+	silentSince time.Time
 	timer       *time.Timer
 	armed       bool // the timer is running
 
@@ -327,8 +329,8 @@ type Stats struct {
 	Done     stats.Counter // the leader applied the command, even if the state machine refused it
 	NoLeader stats.Counter // the target was unreachable or not the leader
 	Unknown  stats.Counter // the outcome is unknown
-	Refused  stats.Counter // the leader rejected the command for another reason, such as overload or shutdown
-	Repeated stats.Counter // retries of a command, whether it went to this node's engine or to another node
+	Refused  stats.Counter // the leader refused for another reason, such as overload or shutdown
+	Repeated stats.Counter // retries of a command, on this node's engine or on another node
 }
 
 // sent counts the outcome of a forwarded command.

@@ -76,8 +76,8 @@ func TestWhatIsSentAgain(t *testing.T) {
 	repeatable := []*stream.Command{numbered(0), {Op: stream.OpTouch, Name: name}}
 	for _, row := range []struct {
 		what     string
-		call     error // of the call itself
-		refusal  error // of the leader's node
+		call     error // error of the call itself
+		refusal  error // error that the leader's node returns
 		commands []*stream.Command
 		again    bool
 		want     error

@@ -16,13 +16,13 @@ import (
 
 // fakeLocal is a group as one node has it, and does what the test says.
 type fakeLocal struct {
-	group.Engine // what the package has no business with
+	group.Engine // supplies the methods that the package never calls
 	propose      func(context.Context, *stream.Command) (stream.Result, error)
 	confirm      func(context.Context) error
 	idle         bool
 	doubted      bool // one voter's word is not enough
 	term         uint64
-	contact      time.Duration // since the leader was heard
+	contact      time.Duration // time since the leader was heard
 	stuck        bool          // nothing more is applied
 
 	mu       sync.Mutex
@@ -145,7 +145,7 @@ func (l *fakeLocal) WaitApplied(ctx context.Context, _ uint64) error {
 type fakeNode struct {
 	groups  map[uint32]*fakeLocal
 	clock   int64
-	refuses error // to release replicas, and to vote
+	refuses error // error for requests to release a replica or to vote
 }
 
 func (n *fakeNode) Local(id uint32) forward.Local {

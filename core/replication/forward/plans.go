@@ -108,8 +108,8 @@ type planQueue struct {
 
 	mu     sync.Mutex
 	next   *planBatch // the batch that accepts new queries; nil while none waits
-	active *planBatch // the batch being gathered or in flight, which later batches wait for; may be nil
-	last   *planBatch // the batch sent last, kept so that the join method can reuse its responses (about planBytes)
+	active *planBatch // the batch being gathered or in flight, or nil; later batches wait for it
+	last   *planBatch // the batch sent last, whose responses (about planBytes) join may reuse
 }
 
 // planBatch is a set of queries that are sent in one call.
@@ -126,8 +126,8 @@ type planBatch struct {
 
 	// The rest is guarded by planQueue.mu.
 	retries map[int]*planBatch // calls that resend single queries, by index
-	readers int                // readers still waiting; once it drops to 0, the batch is abandoned and no query may join
-	cancel  context.CancelFunc // of the call; nil until that is sent
+	readers int                // waiting readers; at 0 the batch is abandoned and no query may join
+	cancel  context.CancelFunc // cancels the call; nil until the call is sent
 }
 
 // join adds a query to the next batch, and returns that batch and the query's index in it.
@@ -313,7 +313,8 @@ func answerAll(ctx context.Context, queries int, answer func(ctx context.Context
 	for i := range queries {
 		asked.Go(func() {
 			a := answer(ctx, i)
-			if a[0] == statusAnswer || ctx.Err() == nil { // keep a successful response even after the timeout
+			if a[0] == statusAnswer || ctx.Err() == nil {
+				// Keep a successful response even after the timeout.
 				answers[i] = a
 			}
 		})
@@ -351,7 +352,7 @@ func (s *Server) plan(ctx context.Context, q *groupQuery) []byte {
 	if unanswered(err) {
 		endSpan(span, err)
 	} else {
-		endSpan(span, nil) // a refusal, such as for a missing stream, does not mark the span as failed
+		endSpan(span, nil) // a refusal, such as for a missing stream, does not fail the span
 	}
 	if err != nil {
 		return encodeOutcome(&stream.Result{}, err)

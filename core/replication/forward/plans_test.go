@@ -20,7 +20,7 @@ type growing struct {
 	fakeNode
 	tail atomic.Uint64
 	plan func(ctx context.Context, q *forward.Query) // nil, or called for each query that arrives
-	late bool                                        // it also answers when the context has ended
+	late bool                                        // answer even after the context has ended
 }
 
 func (n *growing) PlanHere(ctx context.Context, _ uint32, q *forward.Query) (stream.Plan, error) {

@@ -60,13 +60,15 @@ const (
 
 // List asks for streams or metadata entries of a group.
 type List struct {
-	Group    uint32      `json:"group"`
-	Prefix   string      `json:"prefix"`          // prefix of the stream names or metadata keys
-	First    stream.Name `json:"first"`           // the smallest name to list, for pagination
-	Limit    int         `json:"limit,omitempty"` // most streams to list; 0 for the maximum. Earlier releases ignore it
-	Metadata bool        `json:"metadata,omitempty"`
-	Home     string      `json:"home,omitempty"`   // hashed to find the group of the metadata entries; see slot.Home
-	Bucket   string      `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
+	Group  uint32      `json:"group"`
+	Prefix string      `json:"prefix"` // prefix of the stream names or metadata keys
+	First  stream.Name `json:"first"`  // the smallest name to list, for pagination
+	// Limit is the most streams to list, or 0 for the maximum. Earlier releases ignore it.
+	Limit    int  `json:"limit,omitempty"`
+	Metadata bool `json:"metadata,omitempty"`
+	// Home is hashed to find the group of the metadata entries. See slot.Home.
+	Home   string `json:"home,omitempty"`
+	Bucket string `json:"bucket,omitempty"` // if set, only this bucket's usage is returned
 
 	// Leftovers and ForksOf select two special listings that are used while a bucket is being deleted. Set one of these
 	// fields to the bucket's name. Both need feature version 2.
@@ -93,7 +95,7 @@ type List struct {
 
 // Source is a stream whose forks a List asks for.
 type Source struct {
-	ID    uint64 `json:"id"`    // its incarnation
+	ID    uint64 `json:"id"`    // the stream's incarnation
 	Limit int    `json:"limit"` // most forks to name
 }
 
@@ -120,7 +122,8 @@ type Listed struct {
 
 // Head is the state of a stream that was asked for by name.
 type Head struct {
-	Info stream.Info `json:"info,omitzero"` // without attributes; zero if clients cannot read the stream
+	// Info has no attributes. It is zero if clients cannot read the stream.
+	Info stream.Info `json:"info,omitzero"`
 	// Unsettled means that only a Query can tell: the stream is in another group, cannot be read, or must be expired first.
 	Unsettled bool `json:"unsettled,omitempty"`
 }

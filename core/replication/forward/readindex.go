@@ -146,7 +146,7 @@ func decodeRequest(b []byte) request {
 // response is a node's reply to a read-index request. The zero value confirms nothing.
 type response struct {
 	agrees bool // the node knows of no later term than the request's
-	leads  bool // the node is the leader, and the field at is the read index: it covers all commits before the request
+	leads  bool // the node leads, and at is the read index, covering all commits before the request
 	at     group.Position
 	clock  int64 // Unix milliseconds
 }
@@ -183,7 +183,7 @@ type requestQueue struct {
 	*ReadIndex
 	peer       string
 	created    time.Time
-	avoidUntil atomic.Int64 // Verify prefers other nodes until this time, in nanoseconds after created
+	avoidUntil atomic.Int64 // Verify prefers other nodes until this many nanoseconds after created
 
 	mu        sync.Mutex
 	next      *batch // nil while no request waits
@@ -199,7 +199,7 @@ type requestQueue struct {
 // A new request never joins a batch that is already in flight. The peer may have computed its response to that batch
 // before the new read began. A read that used this response could miss a write that was committed in between.
 type batch struct {
-	silentSince time.Time // callWatch.silentSince when the batch was created; zero if the peer was responding
+	silentSince time.Time // callWatch.silentSince at creation; zero if the peer was responding
 	groups      []uint32
 	indexOf     map[uint32]int // maps a group id to its index in groups
 	// doneOrLate is closed as soon as the call has ended or is late. A call is late once it has taken longer than
@@ -303,7 +303,8 @@ func (b *requestQueue) finish(c *batch) {
 		close(c.doneOrLate)
 	}
 	if b.slow {
-		b.stopTimer() // a slow call leaves the timer set for callTimeout, but the next call needs it at hedgeDelay
+		// A slow call leaves the timer set for callTimeout, but the next call needs it at hedgeDelay.
+		b.stopTimer()
 	}
 }
 

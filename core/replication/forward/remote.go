@@ -31,7 +31,8 @@ type Remote struct {
 	lookup   singleflight.Group          // merges concurrent lookups of the leader
 	local    func() Local                // set by FollowElections; may be nil
 
-	lateUntil atomic.Pointer[time.Time] // until then, queries go to followers without waiting for the leader
+	// lateUntil is the time until which queries go to followers without waiting for the leader.
+	lateUntil atomic.Pointer[time.Time]
 }
 
 // NewRemote returns the Remote for the given group. Its queries are batched with those of all other groups that share
@@ -87,7 +88,7 @@ func (r *Remote) Plan(ctx context.Context, q *Query) (stream.Plan, error) {
 	return leaderOrFollower(ctx, r, func(ctx context.Context) (stream.Plan, error) {
 		return askLeader(ctx, r, unanswered, func(leader string) (stream.Plan, error) {
 			plan, err := r.planAt(ctx, leader, query, q.size(), since)
-			since = time.Time{} // a retry needs a new call: it must not reuse the response that has just failed
+			since = time.Time{} // a retry needs a new call, not the response that has just failed
 			return plan, err
 		})
 	}, func(ctx context.Context, follower string) (stream.Plan, error) {
@@ -273,7 +274,7 @@ func (r *Remote) find(refusedBy string) (leader string, err error) {
 			answers <- queryResult[string]{string(answer), err}
 		}()
 	}
-	var busy error // of a replica that may know the leader
+	var busy error // error from a replica that may know the leader
 	for range nodes {
 		answer := <-answers
 		if errors.Is(answer.err, rpc.ErrBusy) {

@@ -118,7 +118,8 @@ func (s *Server) Answer(ctx context.Context, m rpc.Method, from string, payload 
 	case rpc.Propose:
 		return s.Propose(ctx, from, payload)
 	case rpc.ProposeAll:
-		return nil, nil // BeginAll has declined the call, and an empty answer says that no command was executed
+		// BeginAll has declined the call, and an empty answer says that no command was executed.
+		return nil, nil
 	case rpc.ReadIndex:
 		return s.ReadIndex(ctx, from, payload)
 	case rpc.Advance:

@@ -125,7 +125,8 @@ func encodeOutcome(r *stream.Result, err error) []byte { return appendOutcome(ni
 func appendOutcome(dst []byte, r *stream.Result, err error) []byte {
 	if err != nil {
 		if status := statusOf(err); status != 0 {
-			if wireErrors()[status] == store.ErrUnavailable { // the other node shows this text to its client
+			if wireErrors()[status] == store.ErrUnavailable {
+				// The other node shows this text to its client.
 				err = store.Public(err)
 			}
 			return append(append(dst, status), err.Error()...)

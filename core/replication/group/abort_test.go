@@ -15,7 +15,8 @@ func TestProposalsGiveUpOnAStalledLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGate()
 		b := group.NewBatcher(g.submit)
-		for i, patience := range []time.Duration{11 * time.Second, time.Second} { // the second one is only queued
+		// The second command is only queued.
+		for i, patience := range []time.Duration{11 * time.Second, time.Second} {
 			began := time.Now()
 			if _, err := b.Propose(t.Context(), numbered("p", i)); !errors.Is(err, group.ErrUnknownOutcome) || time.Since(began) != patience {
 				t.Errorf("proposal %d: %v after %v", i, err, time.Since(began))

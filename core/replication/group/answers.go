@@ -17,7 +17,8 @@ const closedLoopWindow = 8 * time.Millisecond
 type answers struct {
 	seed  maphash.Seed
 	epoch time.Time
-	slots *[1 << 12]atomic.Uint64 // the upper half of the name's hash, and microseconds since the epoch, which wrap around
+	// slots each hold the upper half of a name's hash, and the microseconds since the epoch, which wrap around.
+	slots *[1 << 12]atomic.Uint64
 }
 
 func newAnswers() answers {

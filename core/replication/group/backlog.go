@@ -21,8 +21,9 @@ type Backlog struct {
 
 // StorePosition describes how much of a group's log is checkpointed in the object store.
 type StorePosition struct {
-	Index  uint64 `json:"index"`            // all changes up to this log index are checkpointed
-	Oldest int64  `json:"oldest,omitempty"` // time of the first later change in Unix milliseconds, 0 for none
+	Index uint64 `json:"index"` // all changes up to this log index are checkpointed
+	// Oldest is the time of the first change after Index in Unix milliseconds, or 0 for none.
+	Oldest int64 `json:"oldest,omitempty"`
 }
 
 // period stands for all changes that were applied during one span of time. A Backlog stores periods instead of single

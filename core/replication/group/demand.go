@@ -17,13 +17,13 @@ const (
 // third. Such a drop indicates closed-loop writers that rotate over many streams, and disables ticks with exponential backoff.
 type demand struct {
 	count    int           // appends in the current sample
-	began    time.Time     // of that sample
+	began    time.Time     // start of the current sample
 	samples  int           // consecutive samples that completed in time
 	previous time.Duration // duration of the last sample
 
 	allowed  time.Duration // longest duration of a sample with ticks; 0 while ticks are off
-	pause    time.Duration // after the last failed trial
-	resuming time.Time     // when that pause ends
+	pause    time.Duration // length of the pause after the last failed trial
+	resuming time.Time     // when the pause ends
 }
 
 // add counts appends, and reports whether they should wait for a tick.
@@ -53,7 +53,8 @@ func (d *demand) endSample(took time.Duration, now time.Time) {
 		if d.samples%trustedSamples == 0 {
 			d.allowed = 0
 		}
-	case d.samples > 1 && !now.Before(d.resuming): // the first sample may have begun before the load
+	case d.samples > 1 && !now.Before(d.resuming):
+		// The first sample may have begun before the load.
 		d.allowed = shorter * 3 / 2
 	}
 }

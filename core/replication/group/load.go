@@ -13,7 +13,7 @@ import (
 type Load struct {
 	Bytes   int64 // size of its streams, in memory or in cold objects
 	Streams int64
-	Appends float64 // per second, averaged over about an hour
+	Appends float64 // appends per second, averaged over about an hour
 
 	Unflushed int64 // bytes
 
@@ -56,7 +56,7 @@ const hour = 60 * 60 * 1000.0
 // a replay after a restart gives the same rate as the original appends. Times are Unix milliseconds.
 type rate struct {
 	since, last int64
-	sum         float64 // weighted count of the events; each weight has decayed up to the time r.last
+	sum         float64 // weighted count of the events, decayed up to the time r.last
 }
 
 func (r *rate) count(n int, at int64) {

@@ -31,7 +31,8 @@ type Reply interface {
 // answer delivers the outcomes of a batch.
 func answer(batch []*Proposal) {
 	for _, p := range batch {
-		if _, waits := p.reply.(*waiter); !waits { // a waiter ends its own span, because it may give up earlier
+		if _, waits := p.reply.(*waiter); !waits {
+			// A waiter ends its own span, because it may give up earlier.
 			p.traced.end(p.Err)
 		}
 		if p.reply != nil {

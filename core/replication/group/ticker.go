@@ -23,8 +23,8 @@ type Ticker struct {
 
 	mu      sync.Mutex
 	demand  demand
-	last    time.Time  // of the last tick
-	waiting []*Batcher // for the next tick, each once
+	last    time.Time  // time of the last tick
+	waiting []*Batcher // batchers that wait for the next tick, without duplicates
 }
 
 // NewTicker returns the ticker of a member of a cluster. sleep should not return late.

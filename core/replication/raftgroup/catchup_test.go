@@ -179,9 +179,12 @@ func TestAdvanceIsChecked(t *testing.T) {
 		p, _ := next.Position()
 		lost := group.Position{Term: before.Term, Commit: before.Commit + 1, ReadIndex: before.ReadIndex + 1}
 		e := c.node(c.others(id)[2])
-		e.Advance(id, lost)                                                               // an earlier term
-		c.node(friend).Advance("next", p)                                                 // more than it has
-		c.node(friend).Advance("next", group.Position{Term: p.Term, Commit: lost.Commit}) // it has another one
+		// The position is from an earlier term.
+		e.Advance(id, lost)
+		// The position is beyond the follower's log.
+		c.node(friend).Advance("next", p)
+		// The follower has another entry at the position.
+		c.node(friend).Advance("next", group.Position{Term: p.Term, Commit: lost.Commit})
 		synctest.Wait()
 		if got := grouptest.Content(t, c.node(friend), "v1/a"); got != "" {
 			t.Errorf("a follower has %q of what was never committed", got)

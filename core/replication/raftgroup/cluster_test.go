@@ -25,7 +25,7 @@ type cluster struct {
 	initialVoters []string
 	trailing      uint64
 	deaf          bool          // nodes do not hear what they tell themselves
-	hold          chan struct{} // of all watchers
+	hold          chan struct{} // given to the watcher of each new node
 
 	mu    sync.Mutex
 	nodes map[string]*voter
@@ -34,7 +34,7 @@ type cluster struct {
 // voter is a node, which keeps its stores while its process is gone.
 type voter struct {
 	id       string
-	options  raftgroup.Options // its stores and observer
+	options  raftgroup.Options // the node's stores and observer
 	engine   *raftgroup.Engine // nil while its process is gone
 	watching *watcher
 	wrap     func(*rafttest.Transport) raftgroup.Transport // optional

@@ -218,7 +218,8 @@ func TestAMismatchInASnapshotShowsUntilTheNextChange(t *testing.T) {
 		c.settle()
 		c.compact("a")
 		c.stop("a")
-		newest, _ := c.nodes["a"].options.Snapshots.List() // the store in memory returns its own description
+		// The store in memory returns its own description.
+		newest, _ := c.nodes["a"].options.Snapshots.List()
 		newest[0].Configuration.Servers = newest[0].Configuration.Servers[:3]
 		a, b := c.restart("a"), c.node("b")
 		c.settle()

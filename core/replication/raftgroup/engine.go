@@ -29,16 +29,18 @@ type Engine struct {
 	seam            raftseam.Seam
 	stateLock       stateLock
 	begun, restored atomic.Uint64 // see Published
-	lastChild       *stream.Child // the last value passed to Options.Split; used only by the goroutine that applies entries
-	savedUnflushed  atomic.Int64  // see SavedUnflushed
-	snapshotTables  snapshotTables
-	snapshotting    chan struct{} // a semaphore that serializes calls of Engine.snapshot
-	repairPause     repairPause
-	mustSave        atomic.Bool     // the stream index was repaired, or a split has begun or ended, since the last Save
-	dropping        atomic.Bool     // committed entries are skipped until the stream index is repaired
-	aheadOfLog      atomic.Bool     // see machine.ahead
-	closing         context.Context // canceled when Close begins
-	cancel          context.CancelFunc
+	// lastChild is the last value passed to Options.Split. Only the goroutine that applies entries uses it.
+	lastChild      *stream.Child
+	savedUnflushed atomic.Int64 // see SavedUnflushed
+	snapshotTables snapshotTables
+	snapshotting   chan struct{} // a semaphore that serializes calls of Engine.snapshot
+	repairPause    repairPause
+	// mustSave is set if the stream index was repaired, or a split has begun or ended, since the last Save.
+	mustSave   atomic.Bool
+	dropping   atomic.Bool     // committed entries are skipped until the index is repaired
+	aheadOfLog atomic.Bool     // see machine.ahead
+	closing    context.Context // canceled when Close begins
+	cancel     context.CancelFunc
 }
 
 // Propose implements group.Engine.
@@ -266,7 +268,8 @@ func (e *Engine) Idle(p group.Position) bool {
 //   - begun is the last entry that this node has begun to apply. The observer may have received the events of entries
 //     in (applied, begun], but none of later entries.
 func (e *Engine) Published() (restored, begun, applied uint64) {
-	applied = e.Applied() // read first: if a snapshot set this value, restored then includes that snapshot too
+	// Read applied first: if a snapshot set it, restored then includes that snapshot too.
+	applied = e.Applied()
 	return e.restored.Load(), e.begun.Load(), applied
 }
 

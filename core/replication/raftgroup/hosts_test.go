@@ -32,7 +32,7 @@ type hosts struct {
 
 	mu    sync.Mutex
 	nodes map[string]*host
-	known map[string]map[uint32]raftgroup.End // where the logs of a node ended before it lost power
+	known map[string]map[uint32]raftgroup.End // each node's log ends before it lost power
 }
 
 // host is a node with a disk.

@@ -25,10 +25,11 @@ import (
 // snapshotTables keeps index tables from being deleted while a stored snapshot needs them. It does so by retaining each such table, which raises the
 // table's reference count. Closing the engine does not release the tables, because the snapshots stay on disk.
 type snapshotTables struct {
-	committing iolock.Mutex // serializes Commit, so that tables[id] matches the snapshot file even if id is reused
+	// committing serializes Commit, so that tables[id] matches the snapshot file even if id is reused.
+	committing iolock.Mutex
 
 	mu     sync.Mutex
-	tables map[string][]stream.Table // by snapshot id; the key "" stands for the snapshot loaded at startup
+	tables map[string][]stream.Table // by snapshot id; "" is the snapshot loaded at startup
 	newest []stream.Table            // tables of the most recently stored snapshot
 }
 

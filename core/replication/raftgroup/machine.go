@@ -132,7 +132,8 @@ func (m *machine) Freeze() (raftnode.Snapshot, error) {
 	if m.broken != nil {
 		return nil, m.broken
 	}
-	if m.dropped != 0 && !m.repair(errDropped, m.dropped) { // a log that cannot be shortened may take no further entry
+	// A log that cannot be shortened may take no further entry.
+	if m.dropped != 0 && !m.repair(errDropped, m.dropped) {
 		return nil, errDropped
 	}
 	if m.seen < m.ahead {

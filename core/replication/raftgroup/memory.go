@@ -31,7 +31,7 @@ type MemoryOptions struct {
 type Memory struct {
 	options   MemoryOptions
 	reads     *quota.Queue
-	snapshots quota.Queues  // by the node that receives them
+	snapshots quota.Queues  // one queue for each receiving node
 	turn      chan struct{} // has an element while a group has its turn
 }
 
@@ -53,8 +53,8 @@ const (
 // turn is a group's use of Memory.turn. Only the goroutine that applies entries uses it.
 type turn struct {
 	applied int         // bytes since the last turn, while memory was scarce
-	began   time.Time   // of the turn
-	memory  int64       // of the group at that time
+	began   time.Time   // start of the turn
+	memory  int64       // the group's memory use at the start of the turn
 	idle    *time.Timer // ends the turn between two entries; nil without a turn
 }
 
@@ -74,10 +74,12 @@ func (m *machine) applyOutline(outline *raft.Log, apply func(*raft.Log)) error {
 			defer m.pauseTurn(shared)
 		}
 		if size > smallRead {
-			_ = shared.reads.Acquire(context.Background(), int64(size)) // it cannot fail without a deadline
+			// Acquire cannot fail without a deadline.
+			_ = shared.reads.Acquire(context.Background(), int64(size))
 			defer shared.reads.Release(int64(size))
 		}
-		if err := shared.options.Fits(2 * int64(size)); err != nil { // the entry, and the state's copy
+		// Count both the entry and the state's copy.
+		if err := shared.options.Fits(2 * int64(size)); err != nil {
 			return err
 		}
 	}

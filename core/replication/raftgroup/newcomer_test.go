@@ -304,7 +304,8 @@ func TestAReturningNewcomerLearnsTheEndOfTheLogBeforeItIsFilled(t *testing.T) {
 		t.Run(part, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := outgrown(t)
-				var readded atomic.Uint64 // Raft's requests to the new member reach at least this index
+				// Raft's requests to the new member reach at least this index.
+				var readded atomic.Uint64
 				readded.Store(math.MaxUint64)
 				c.stop("b")
 				c.nodes["b"].wrap = func(to *rafttest.Transport) raftgroup.Transport {

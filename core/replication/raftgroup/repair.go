@@ -204,7 +204,8 @@ func (m *machine) drop(index uint64) {
 // A replica that has dropped entries cannot be repaired once it is the only voter. Heal then reports a fatal error,
 // because a restart replays those entries.
 func (e *Engine) Heal() (damaged bool) {
-	if slices.Equal(e.Voters(), []string{e.options.NodeID}) && !e.repairPause.active() && e.dropping.Load() { // a running repair may still succeed
+	// A running repair may still succeed.
+	if slices.Equal(e.Voters(), []string{e.options.NodeID}) && !e.repairPause.active() && e.dropping.Load() {
 		e.options.OnFatal(fmt.Errorf("group %d: %w, but no other voter is left: start the node again", e.options.Group, errDropped))
 	}
 	return e.dropping.Load() || e.replica.Err() != nil

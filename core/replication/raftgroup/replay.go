@@ -18,7 +18,7 @@ var ErrNoState = errors.New("the replica is empty")
 // Replayed is the state of a replica that is not running, after every entry of its log has been applied. Even entries that the replica does not know
 // to be committed are applied, because the leader may have committed them and acknowledged them to clients.
 type Replayed struct {
-	Machine *stream.Machine // holds all replayed stream bytes in memory, even those that were flushed
+	Machine *stream.Machine // holds all replayed stream bytes in memory, even flushed ones
 	End     End             // the last entry
 	Applied uint64          // index of the last command
 

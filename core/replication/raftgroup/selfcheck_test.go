@@ -22,7 +22,8 @@ func TestBrokenRulesAreReported(t *testing.T) {
 		invariants.VotersUnstored: func(c *cluster) error {
 			c.stop("a")
 			c.net.Isolate("a")
-			c.restart("a") // it has read the first entry, and applies it only once it hears of a leader
+			// The node reads the first entry, and applies it only once it hears of a leader.
+			c.restart("a")
 			var first raft.Log
 			logs := c.nodes["a"].options.Logs
 			if err := logs.GetLog(1, &first); err != nil {

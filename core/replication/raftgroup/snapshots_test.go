@@ -60,7 +60,7 @@ func (l heldLog) FirstIndex() (uint64, error) {
 type receiving struct {
 	*cluster
 	files                *faultfs.FS
-	applying, compacting *holdup // of b
+	applying, compacting *holdup // points at which node b can be paused
 	written              int
 }
 

@@ -177,7 +177,8 @@ func TestALeaderThatCannotSendItsSnapshotToAMajorityResigns(t *testing.T) {
 				snapshots.content.Store(damaged == "content")
 				c.restart("b")
 				c.restart("c")
-				for i := 0; i < 600 && !c.node("b").Leads(); i++ { // a wins about every other election
+				// Node a wins about every other election.
+				for i := 0; i < 600 && !c.node("b").Leads(); i++ {
 					time.Sleep(time.Second)
 				}
 				_, next := c.leader("b")

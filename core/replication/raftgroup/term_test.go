@@ -94,7 +94,7 @@ func TestNoResponseInATermThatIsNotStored(t *testing.T) {
 	for _, test := range []struct {
 		name string
 		send func(*rafttest.Transport) (accepted bool, err error)
-		last uint64 // of the log once the request is accepted
+		last uint64 // last log index once the request is accepted
 	}{
 		{"heartbeat", appending(raft.AppendEntriesRequest{}), 3},
 		{"commit index", appending(raft.AppendEntriesRequest{PrevLogEntry: 3, PrevLogTerm: 2, LeaderCommitIndex: 3}), 3},

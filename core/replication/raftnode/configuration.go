@@ -49,7 +49,8 @@ type Span struct{ From, To uint64 }
 // uncommitted. The caller must read commit first, then the configuration, and then call committedSpan.
 func (cs *configurationState) committedSpan(commit uint64) Span {
 	cs.node.tail.mu.Lock()
-	from := max(cs.newest.Load(), cs.node.tail.base.Index, 1) // an installed snapshot brings a configuration
+	// An installed snapshot brings a configuration.
+	from := max(cs.newest.Load(), cs.node.tail.base.Index, 1)
 	cs.node.tail.mu.Unlock()
 	if from > commit {
 		return Span{}

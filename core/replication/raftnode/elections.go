@@ -12,11 +12,14 @@ import (
 
 // elector starts the campaigns that Raft would start late or never, and admits the candidates that it would wrongly refuse.
 type elector struct {
-	node          *Node
-	askedAt       atomic.Pointer[time.Time] // when a candidate that may win last asked for a vote; see Campaign
-	competing     atomic.Int32              // number of active Compete calls
-	outrankedTerm atomic.Uint64             // latest term with a candidate that this node outranks; see counterCampaign
-	lateVoteTerm  atomic.Uint64             // latest term with a late vote since there was a leader; see voteAnswered
+	node *Node
+	// askedAt is when a candidate that may win last asked for a vote. See Campaign.
+	askedAt   atomic.Pointer[time.Time]
+	competing atomic.Int32 // number of active Compete calls
+	// outrankedTerm is the latest term with a candidate that this node outranks. See counterCampaign.
+	outrankedTerm atomic.Uint64
+	// lateVoteTerm is the latest term with a late vote since there was a leader. See voteAnswered.
+	lateVoteTerm atomic.Uint64
 }
 
 // Elections counts the elections and leader changes of a group that this node has seen since it started.
@@ -41,7 +44,8 @@ func (c *Elections) record(state raft.RaftState) {
 // as soon as it gets a vote request that it outranks (see elector.outranks). The returned function ends this behaviour.
 func (n *Node) Compete() (end func()) {
 	n.elector.competing.Add(1)
-	n.elector.counterCampaign(n.raft.CurrentTerm()) // the vote request may have arrived before this call
+	// The vote request may have arrived before this call.
+	n.elector.counterCampaign(n.raft.CurrentTerm())
 	return func() { n.elector.competing.Add(-1) }
 }
 
@@ -133,7 +137,8 @@ func (e *elector) voteAnswered(term uint64, took time.Duration) {
 // adjustElectionTimeout raises the election timeout to at least the given one, or resets it if a leader is known.
 func (e *elector) adjustElectionTimeout(least time.Duration) {
 	<-e.node.started
-	_ = e.node.reconfigure(func(c *raft.ReloadableConfig) { // no timeout from Timers.Election up is invalid
+	// Every timeout from Timers.Election up is valid.
+	_ = e.node.reconfigure(func(c *raft.ReloadableConfig) {
 		c.ElectionTimeout = max(c.ElectionTimeout, least)
 		if _, leader := e.node.raft.LeaderWithID(); leader != "" {
 			c.ElectionTimeout = e.node.options.Timers.Election
@@ -157,7 +162,8 @@ func (e *elector) beginTerm() {
 	if candidate := e.node.injector.campaign(); candidate != nil {
 		select {
 		case <-candidate:
-		case <-time.After(e.node.options.Timers.Election): // a Raft that has shut down does not answer
+		case <-time.After(e.node.options.Timers.Election):
+			// A Raft that has shut down does not answer.
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 type Initial struct {
 	End    End // the log continues after this entry
 	Voters []string
-	State  Decoder         // for StateMachine.Restore
+	State  Decoder         // the argument of StateMachine.Restore
 	Freeze func() Snapshot // returns the state to store, which the node does not release
 }
 

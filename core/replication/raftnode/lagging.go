@@ -10,7 +10,8 @@ import (
 // decide how long the log is kept, so a wrong one costs space or a snapshot, and never an entry.
 type followerPositions struct {
 	mu sync.Mutex
-	of map[raft.ServerID]End // the leader's term, and the index after which the follower needs the log
+	// of holds the leader's term, and the index after which each follower needs the log.
+	of map[raft.ServerID]End
 }
 
 func (p *followerPositions) set(id raft.ServerID, term, index uint64) {

@@ -34,10 +34,11 @@ type leadership struct {
 	resigned atomic.Uint64
 
 	suspended       atomic.Bool // see Owner.Suspend
-	failedTransfers sync.Map    // maps a node id to the term of the last failed leadership transfer to that node
+	failedTransfers sync.Map    // term of the last failed leadership transfer, by target node id
 
 	resigning chan struct{} // wakes follow
-	announced uint64        // the term for which changed was last called; used only by follow, and after it has returned
+	// announced is the term for which changed was last called. It is used only by follow, and after follow has returned.
+	announced uint64
 }
 
 func newLeadership(changed func(bool)) *leadership {
@@ -198,7 +199,7 @@ func (l *leadership) wait(ctx context.Context, otherLeader func() (string, <-cha
 type Start struct {
 	Term    uint64
 	Applied uint64 // index of the last command that was committed under an earlier leadership
-	Index   uint64 // index that the leader's first command gets, unless a membership change precedes it
+	Index   uint64 // index of the leader's first command, unless a membership change precedes it
 }
 
 // commitFirst commits the command that a new leader must commit before it serves requests, if there is one (see Options.FirstEntry). Call it after

@@ -259,7 +259,8 @@ func TestRaftContinuesAfterAShortenedRequest(t *testing.T) {
 					t.Fatal(err)
 				}
 				<-leader.LeaderCh()
-				time.Sleep(time.Second) // Raft starts a pipeline after its first request has succeeded
+				// Raft starts a pipeline after its first request has succeeded.
+				time.Sleep(time.Second)
 				var applied []raft.ApplyFuture
 				for range 10 {
 					applied = append(applied, leader.Apply([]byte("x"), 0))
@@ -566,7 +567,8 @@ func TestRaftsPipelinesAndHeartbeats(t *testing.T) {
 		if err := leader.Apply([]byte("x"), 0).Error(); err != nil || transport.pipelined.Load() == 0 {
 			t.Errorf("%v after %d pipelined requests", err, transport.pipelined.Load())
 		}
-		if err := leader.VerifyLeader().Error(); err != nil || transport.heartbeats.Load() == 0 { // it sends a heartbeat at once
+		// VerifyLeader sends a heartbeat at once.
+		if err := leader.VerifyLeader().Error(); err != nil || transport.heartbeats.Load() == 0 {
 			t.Errorf("%v after %d heartbeats", err, transport.heartbeats.Load())
 		}
 	})

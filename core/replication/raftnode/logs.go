@@ -45,7 +45,8 @@ func (l *guardedLog) StoreLogs(entries []*raft.Log) error {
 	if err == nil {
 		err = l.aheadLog.StoreLogs(entries)
 	}
-	if err != nil && first.Type == raft.LogConfiguration { // a leader stores such an entry by itself
+	if err != nil && first.Type == raft.LogConfiguration {
+		// A leader stores such an entry by itself.
 		<-n.started
 		if n.raft.State() == raft.Leader {
 			n.configuration.unstored.Store(true)
@@ -79,7 +80,8 @@ func (l *guardedLog) storeCorrection(entries []*raft.Log) error {
 	if unstored.Load() != (entries[1].Type == raft.LogConfiguration) {
 		return errStaleCorrection
 	}
-	_ = l.node.votes.requireStored() // retries the term; a correction writes nothing, and must work even on a full disk
+	// Retry the write of the term. A correction writes nothing, and must work even on a full disk.
+	_ = l.node.votes.requireStored()
 	err := l.aheadLog.StoreLogs(entries)
 	if err == nil {
 		unstored.Store(false)

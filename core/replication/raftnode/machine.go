@@ -31,7 +31,7 @@ type StateMachine interface {
 type Snapshot interface {
 	Applied() uint64                // returns the index of its last command
 	WriteLocal(io.Writer) error     // writes the form that this node stores
-	Commit(raft.SnapshotSink) error // closes the sink to which it was written; never called after Release
+	Commit(raft.SnapshotSink) error // closes the snapshot's sink; never called after Release
 	Release()
 }
 
@@ -66,7 +66,8 @@ func (m *fsm) StoreConfiguration(index uint64, c raft.Configuration) {
 func (m *fsm) Restore(content io.ReadCloser) error {
 	var decoded Decoder
 	if r := m.node.arrived.Swap(nil); r != nil {
-		m.node.configuration.alone.Store(r.alone) // Raft does not call StoreConfiguration for a snapshot
+		// Raft does not call StoreConfiguration for a snapshot.
+		m.node.configuration.alone.Store(r.alone)
 		decoded = r.state
 	}
 	m.restoreErr = m.StateMachine.Restore(content, decoded)

@@ -54,7 +54,7 @@ func (n *Node) Voters() []string {
 
 // AddLearner adds a non-voting member, and returns once the change is committed. Only the leader can change the membership, one change at a time.
 func (n *Node) AddLearner(ctx context.Context, id string) error {
-	n.configuration.alone.Store(false) // alone must never be true while the group has another member
+	n.configuration.alone.Store(false) // must never be true while the group has another member
 	return n.change(ctx, func() raft.IndexFuture {
 		return n.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, 0)
 	})
@@ -90,13 +90,15 @@ func (n *Node) Transfer(ctx context.Context, id string) error {
 		return group.ErrNoLeader
 	}
 	buggify.Delay("raftgroup: between the checks of a transfer and its start")
-	select { // wait for the log entry being proposed, if any: a transfer would leave that entry's outcome unknown
+	// Wait for the log entry being proposed, if any: a transfer would leave its outcome unknown.
+	select {
 	case n.proposalSlot <- struct{}{}:
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	return n.await(ctx, func() error {
-		defer func() { <-n.proposalSlot }() // held until the transfer ends, even if ctx ends earlier
+		// The slot is held until the transfer ends, even if ctx ends earlier.
+		defer func() { <-n.proposalSlot }()
 		return n.transfer(id, term)
 	})
 }

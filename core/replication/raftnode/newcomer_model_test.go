@@ -20,9 +20,9 @@ type memberEntry struct {
 type memberModel struct {
 	term     int
 	log      []memberEntry
-	position place // it votes as if its log ended there, if it ends earlier
+	position place // the node votes as if its log reached at least this far
 	leads    bool
-	match    map[int]int // by member: how much it has, 0 after the first contact
+	match    map[int]int // log length by member; 0 after the first contact
 }
 
 func (m *memberModel) last() memberEntry {
@@ -75,7 +75,8 @@ func (r *membersModel) step() error {
 		r.renew(n)
 		return nil
 	case 9, 10, 11:
-		if r.away >= 0 && len(m.log) > 0 && r.nodes[r.away].end().atLeast(m.end()) { // others keep to their leader
+		// Other nodes keep to their leader.
+		if r.away >= 0 && len(m.log) > 0 && r.nodes[r.away].end().atLeast(m.end()) {
 			return r.campaign(r.away, func(other int) bool { return other == n })
 		}
 	}

@@ -62,11 +62,12 @@ type Node struct {
 	// and during a leadership transfer. This has two effects:
 	//   - Entries are proposed one at a time. Position relies on that to compute the read index.
 	//   - A transfer does not start while an entry is in flight. That would leave the entry's outcome unknown.
-	proposalSlot  chan struct{}
-	arrived       atomic.Pointer[decodedSnapshot] // for the next Restore, or nil if that must read the stored snapshot
-	stored        atomic.Bool                     // a restart needs no state of a split's parent
-	reconfiguring sync.Mutex                      // see reconfigure
-	started       chan struct{}                   // closed once raft is set
+	proposalSlot chan struct{}
+	// arrived is the snapshot for the next Restore, or nil if Restore must read the stored one.
+	arrived       atomic.Pointer[decodedSnapshot]
+	stored        atomic.Bool   // a restart needs no state of a split's parent
+	reconfiguring sync.Mutex    // see reconfigure
+	started       chan struct{} // closed once raft is set
 	done          sync.WaitGroup
 	closeOnce     sync.Once
 }
@@ -210,7 +211,7 @@ func (n *Node) Close() (err error) {
 		n.tail.close()
 		n.done.Wait()
 		n.stopTransport()
-		n.proposalSlot <- struct{}{} // Raft never answers a transfer that is still queued at its shutdown
+		n.proposalSlot <- struct{}{} // Raft never answers a transfer still queued at its shutdown
 		defer func() { <-n.proposalSlot }()
 		n.awaitChanges()
 		err = n.raft.Shutdown().Error()

@@ -28,7 +28,7 @@ type Transport = raft.Transport
 // Options configures a Node. Fields are required unless they say otherwise.
 type Options struct {
 	Group     uint32
-	NodeID    string // also the address, which the transport resolves
+	NodeID    string // the node's id and address, which the transport resolves
 	Logs      raft.LogStore
 	Stable    raft.StableStore
 	Snapshots raft.SnapshotStore
@@ -36,12 +36,14 @@ type Options struct {
 	Timers    Timers
 	Machine   StateMachine
 	Logger    *slog.Logger
-	Dropping  func() bool      // reports whether Machine skips committed entries; the node then does not begin to serve
-	Led       func(leads bool) // called when the node begins or ceases to serve as the leader
-	OnFatal   func(error)      // called when the node cannot continue
-	Closing   context.Context  // ends the retries of requests to followers
-	Drain     func()           // the first step of Close; it must cancel Closing, and wait for the calls of Submit
-	Stopped   func()           // the last step of Close, or of a failed Start
+	// Dropping reports whether Machine skips committed entries. The node then does not begin to serve.
+	Dropping func() bool
+	Led      func(leads bool) // called when the node begins or ceases to serve as the leader
+	OnFatal  func(error)      // called when the node cannot continue
+	Closing  context.Context  // ends the retries of requests to followers
+	// Drain is the first step of Close. It must cancel Closing, and wait for the calls of Submit.
+	Drain   func()
+	Stopped func() // the last step of Close, or of a failed Start
 	// Bootstrap lists the initial voters, for a group that has no state yet. Every initial voter must be given the same list. Optional.
 	Bootstrap []string
 	// Pacer paces the snapshots that are sent to learners. Optional.
@@ -63,10 +65,12 @@ type Options struct {
 	// Violations records when the replica sees one of Raft's rules broken. Optional.
 	Violations *invariants.Violations
 
-	FirstEntry func(Start) []byte                // returns the entry that a new leader commits before it serves; optional
+	// FirstEntry returns the entry that a new leader commits before it serves. It is optional.
+	FirstEntry func(Start) []byte
 	Timings    func(entry []byte) *group.Timings // returns nil unless the entry is traced; optional
-	LogFull    <-chan struct{}                   // requests a snapshot to shorten an in-memory log; optional
-	Seam       raftseam.Seam                     // optional
+	// LogFull requests a snapshot to shorten an in-memory log. It is optional.
+	LogFull <-chan struct{}
+	Seam    raftseam.Seam // optional
 }
 
 const (

@@ -177,7 +177,8 @@ func (t *checkedTransport) AppendEntries(
 // AppendEntriesPipeline implements raft.Transport.
 func (t *checkedTransport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddress) (raft.AppendPipeline, error) {
 	if t.sender.Load() == nil {
-		return nil, raft.ErrPipelineReplicationNotSupported // Raft asks again after its next request
+		// Raft asks again after its next request.
+		return nil, raft.ErrPipelineReplicationNotSupported
 	}
 	p, err := t.Transport.AppendEntriesPipeline(id, to)
 	if err != nil {
@@ -224,5 +225,6 @@ func (t *checkedTransport) Close() error {
 //   - Close calls Quit, because Raft's shutdown waits for all requests to return.
 type waitingTransport interface {
 	Reaches(node string) bool
-	Quit() // unblocks waiting requests, and fails all further requests that this node sends as the leader
+	// Quit unblocks waiting requests, and fails all further requests that this node sends as the leader.
+	Quit()
 }

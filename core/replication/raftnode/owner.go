@@ -76,7 +76,8 @@ func (n Owner) Compact(ctx context.Context, keepEntries uint64) error {
 		if err := n.setTrailing(keepEntries); err != nil {
 			return err
 		}
-		defer func() { _ = n.setTrailing(usual.TrailingLogs) }() // cannot fail: it restores a valid configuration
+		// This cannot fail, because it restores a valid configuration.
+		defer func() { _ = n.setTrailing(usual.TrailingLogs) }()
 	}
 	err := n.await(ctx, func() error { return n.snapshotOrder.take(n.raft) })
 	if errors.Is(err, raft.ErrNothingNewToSnapshot) {

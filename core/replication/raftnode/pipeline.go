@@ -49,8 +49,8 @@ type drivenPipeline struct {
 	follower     follower     // Raft's first request sets its header and term
 	current      Pipeline
 	sent         End // the end of the last request; Raft's next one follows it
-	acknowledged End // as of the start of current
-	lastEntries  int // in the last request
+	acknowledged End // the follower's acknowledged log end when current started
+	lastEntries  int // number of entries in the last request
 	err          error
 }
 
@@ -178,7 +178,8 @@ func (p *drivenPipeline) read(after End, last uint64, limit int) (*raft.AppendEn
 		}
 		request.Entries, bytes = append(request.Entries, entry), bytes+t.node.log.size(entry)
 	}
-	return request, t.mayReplicate(p.follower.id, p.follower.term) // last, so that everything was read within the term
+	// This check comes last, so that everything was read within the term.
+	return request, t.mayReplicate(p.follower.id, p.follower.term)
 }
 
 // Consumer implements raft.AppendPipeline.

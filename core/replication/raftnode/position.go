@@ -104,9 +104,10 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 // progress tracks the applied index: the index of the last applied entry with commands. Other entries do not count, because Raft does not pass them
 // to the state machine. All replicas skip the same entries, so their applied indexes can be compared.
 type progress struct {
-	mu     sync.Mutex
-	index  uint64
-	stored End           // the last entry with commands that was passed to the log; a later leader may have replaced it
+	mu    sync.Mutex
+	index uint64
+	// stored is the last entry with commands that was passed to the log. A later leader may have replaced it.
+	stored End
 	moved  chan struct{} // closed when index grows; nil while nobody waits
 }
 
@@ -199,7 +200,8 @@ func (n *Node) Confirm(ctx context.Context) error {
 	if err := n.confirm(ctx, p.Term, others, need); err != nil || n.Applied() >= p.ReadIndex {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.options.Timers.Lease) // a repair may stall the state machine
+	// A repair may stall the state machine.
+	ctx, cancel := context.WithTimeout(ctx, n.options.Timers.Lease)
 	defer cancel()
 	return n.WaitApplied(ctx, p.ReadIndex)
 }
@@ -234,7 +236,7 @@ type pendingCommit struct {
 	mu     sync.Mutex
 	leader string
 	at     group.Position
-	delay  time.Duration // until the next retry; 0 while none is scheduled
+	delay  time.Duration // time until the next retry; 0 while none is scheduled
 }
 
 // initialRetryDelay is the delay before the first retry in CampaignAfter, retryCommit and keepCorrecting. retryCommit and

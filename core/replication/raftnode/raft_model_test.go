@@ -15,12 +15,12 @@ import (
 // voterModel is one of the voters. An entry is the term of its leader.
 type voterModel struct {
 	term     int
-	log      []int // what is on the disk
-	believed place // where it takes its log to end
-	cut      int   // where it cleared the end, and has not stored what takes its place; -1
-	commit   int   // how much of it is known to be committed
+	log      []int // the entries on disk
+	believed place // the log end that the voter assumes
+	cut      int   // position of a truncation whose replacement is not stored yet, or -1
+	commit   int   // number of entries known to be committed
 	leads    bool
-	match    map[int]int // how much of its log others have acknowledged
+	match    map[int]int // number of entries that each other voter has acknowledged
 }
 
 // place is the end of a log: its length and the term of the last entry.

@@ -178,7 +178,8 @@ func (s *voteStore) recordLeaderLogEnd(index uint64) {
 	if err = errors.Join(err, failed, unstored, unknown); err == nil {
 		at := s.releasedEnd().max(End{term, index})
 		err = setReleased(s.node.options.Stable, at)
-		s.released.Store(&at) // only after setReleased: LogEnd may report s.released, so it must survive a restart
+		// This follows setReleased: LogEnd may report s.released, so it must survive a restart.
+		s.released.Store(&at)
 	}
 	if err != nil {
 		s.unrecorded.Store(true)

@@ -84,7 +84,8 @@ func (f follower) sendCommit(matched End) {
 	if r == nil {
 		return
 	}
-	if matched.Term != f.term { // it may be a deleted log end, so name an entry that the follower has to look up
+	if matched.Term != f.term {
+		// It may be a deleted log end, so name an entry that the follower has to look up.
 		before, err := f.transport.entry(max(matched.Index, 1) - 1)
 		if err != nil {
 			return

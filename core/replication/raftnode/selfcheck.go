@@ -59,7 +59,8 @@ func (n *Node) checkMembers(term, applied uint64) {
 	stored := c.members
 	c.mu.Unlock()
 	used := n.raft.GetConfiguration().Configuration()
-	if n.configuration.newest.Load() > applied || n.raft.CurrentTerm() != term { // it may have changed meanwhile
+	if n.configuration.newest.Load() > applied || n.raft.CurrentTerm() != term {
+		// The configuration may have changed meanwhile.
 		return
 	}
 	if !slices.Equal(used.Servers, stored.Servers) {

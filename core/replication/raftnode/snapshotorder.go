@@ -45,7 +45,8 @@ func (o *snapshotOrder) take(r *raft.Raft) error {
 	if o.overtaken { // Raft does not wrap the error
 		return nil
 	}
-	if before, after, full := strings.Cut(fmt.Sprint(err), syscall.ENOSPC.Error()); full { // nor this one, which callers look for
+	// Raft does not wrap ENOSPC either, which callers look for.
+	if before, after, full := strings.Cut(fmt.Sprint(err), syscall.ENOSPC.Error()); full {
 		return fmt.Errorf("%s%w%s", before, syscall.ENOSPC, after)
 	}
 	return err

@@ -27,7 +27,7 @@ type snapshotStore struct {
 
 	mu        sync.Mutex
 	failed    error
-	installed raft.SnapshotMeta // of the snapshot that arrived last
+	installed raft.SnapshotMeta // metadata of the snapshot that arrived last
 	sender    *raft.Raft        // nil until Raft has started
 	sent      string            // id of the snapshot that was sent last
 	sendCount int
@@ -38,8 +38,10 @@ type snapshotStore struct {
 func (w *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	index := w.node.snapshotOrder.newest.Load()
 	meta, content, err := w.SnapshotStore.Open(id)
-	w.renew(id)                                        // only after Open, because renew may take a new snapshot, which deletes this one
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a missing one was replaced after Raft listed it
+	// This follows Open, because renew may take a new snapshot, which deletes this one.
+	w.renew(id)
+	// A missing snapshot was replaced after Raft listed it.
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		w.node.cannotSend(index, err)
 	}
 	w.mu.Lock()

@@ -29,9 +29,9 @@ type tailLog struct {
 	mu          sync.Mutex
 	base        raft.Log // last entry of the snapshot after which the log starts
 	truncatedAt uint64   // the truncation point; see truncationIndex
-	replacing   bool     // a snapshot was installed, and the next DeleteRange is for the log that it replaces
+	replacing   bool     // the next DeleteRange is for the log that an installed snapshot replaces
 	obsolete    bool     // a snapshot has replaced the log, but deleting the old entries failed
-	correcting  bool     // the correction goroutine is running, or must not start because Raft has not started
+	correcting  bool     // the correction goroutine is running, or must not start before Raft has
 	closed      bool     // no correction goroutine may start any more
 }
 
@@ -272,7 +272,8 @@ func (c *corrector) correct() {
 func (c *corrector) keepCorrecting() {
 	for pause := initialRetryDelay; !c.node.tail.correctionDone(); {
 		err := c.correctOnce()
-		if err == nil && c.node.tail.correctionDone() { // a candidate refuses a configuration until its campaign ends
+		// A candidate refuses a configuration until its campaign ends.
+		if err == nil && c.node.tail.correctionDone() {
 			return
 		}
 		select {

@@ -121,7 +121,7 @@ func TestAPartThatWasStoredDoesNotShow(t *testing.T) {
 		t.Errorf("ends with %+v, %v", end, err)
 	}
 	x.store(true, []*raft.Log{{Index: sentinelIndex}, &end})
-	x.store(false, []*raft.Log{{Index: sentinelIndex}, &end}) // there is nothing to correct any more
+	x.store(false, []*raft.Log{{Index: sentinelIndex}, &end}) // nothing is left to correct
 	x.shown(9, 9, 2)
 	x.store(true, run(6, 6, 3))
 	x.shown(6, 6, 3)
@@ -237,7 +237,7 @@ func TestAShorterLogIsReplaced(t *testing.T) {
 // log has behind the snapshot's index conflicts with what is committed.
 func TestAReplacedLogIsDroppedAtTheStart(t *testing.T) {
 	for _, row := range []struct {
-		index, term, left uint64 // of the snapshot; last index of the log that is left
+		index, term, left uint64 // the snapshot's index and term; last index of the remaining log
 	}{{20, 3, 0}, {7, 3, 0}, {9, 3, 0}, {7, 1, 9}, {9, 1, 9}} {
 		x := newTailTest(t)
 		x.store(true, run(1, 9, 1))

@@ -137,7 +137,8 @@ type pacedReader struct {
 func (r *pacedReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
 	r.job.Wrote(int64(n))
-	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrClosedPipe) { // the pipe is closed when the send ends
+	// The pipe is closed when the send ends.
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrClosedPipe) {
 		r.failed.Store(true)
 	}
 	return n, err

@@ -12,7 +12,7 @@ import (
 // A busy group replaces its snapshot during any long wait. If it then queued again, it would wait for as long as another group has
 // something to send.
 type keptTurns struct {
-	of sync.Map // of *func(), by raft.ServerID: the release of the turn
+	of sync.Map // maps a raft.ServerID to the *func() that releases its turn
 }
 
 // turnKept is longer than Raft's longest pause between two attempts.

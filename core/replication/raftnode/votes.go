@@ -41,8 +41,8 @@ type voteStore struct {
 	fence      termFence
 	termWrite  iolock.Mutex  // orders writes of the current term
 	unstored   atomic.Uint64 // the newest term if its write has failed, else 0
-	voteTerm   uint64        // term of the vote that Raft is storing, else 0; used only by Raft's main loop
-	unrecorded atomic.Bool   // voteStore.recordLeaderLogEnd has failed, and the node is about to exit
+	voteTerm   uint64        // term of the vote being stored, or 0; used only by Raft's main loop
+	unrecorded atomic.Bool   // recordLeaderLogEnd has failed, and the node is about to exit
 
 	released  atomic.Pointer[End]     // see releasedEnd
 	ready     atomic.Bool             // caughtUp has returned nil
@@ -61,7 +61,8 @@ func (s *voteStore) SetUint64(key []byte, value uint64) error {
 	case termKey:
 		s.node.check.setsTerm(value, s.fence.term.Load())
 		s.fence.raise(value)
-		_ = s.storeTerm(value) // requireTerm retries a failed write before anything depends on the term
+		// requireTerm retries a failed write before anything depends on the term.
+		_ = s.storeTerm(value)
 		return nil
 	case voteTermKey:
 		return s.beginVote(value)

@@ -17,7 +17,7 @@ import (
 type Seam struct {
 	buggify.Seam // nil outside the simulation
 	group        uint32
-	late         *atomic.Int64 // for how long the next entry is held back
+	late         *atomic.Int64 // delay of the next entry
 	crashed      *atomic.Bool
 }
 

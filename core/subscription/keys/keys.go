@@ -41,8 +41,8 @@ const setVersion = 1
 // keySet is everything that the record holds.
 type keySet struct {
 	Version int       `json:"v"`
-	Secret  []byte    `json:"secret"` // of tokens
-	Seed    []byte    `json:"seed"`   // of the current signing key
+	Secret  []byte    `json:"secret"` // secret that authenticates tokens
+	Seed    []byte    `json:"seed"`   // seed of the current signing key
 	Retired []retired `json:"retired,omitempty"`
 }
 
@@ -125,7 +125,7 @@ type Metadata interface {
 // Ring gives access to the keys. It may be used concurrently.
 type Ring struct {
 	metadata Metadata
-	label    string // from which a bucket's keys are derived; "" for the built-in bucket
+	label    string // derivation label of a bucket's keys; "" for the built-in bucket
 }
 
 // NewRing returns a ring over metadata entries. It reads nothing yet.

@@ -9,7 +9,7 @@ import (
 // Dirty is a set of streams that may have unacknowledged bytes. All other streams have none.
 type Dirty struct {
 	Paths map[string]struct{}
-	Bytes int64 // their memory
+	Bytes int64 // memory used by Paths
 	Scope Scope
 }
 
@@ -76,13 +76,13 @@ type Backlog struct {
 	Paths   []string // oldest first; not changed in place
 	Bytes   int64    // memory of the paths
 	paused  bool     // there is no memory for paths, so no listing runs until they are linked
-	Listing *Listing // under way; it finds further paths
+	Listing *Listing // the listing under way, which finds further paths
 	relist  bool     // another listing must begin, because paths or reports were dropped
-	Blocks  int      // that the subscription had after the last listing of all streams
+	Blocks  int      // number of mark blocks after the last listing of all streams
 
 	suspended  *Listing  // a pruning one, which goes on after Listing
 	unstored   *unstored // valid only together with Paths
-	NoBookmark bool      // there can be none, because there is no pattern or the groups tell no stamps
+	NoBookmark bool      // no bookmark is possible: there is no pattern, or groups give no stamps
 }
 
 // identity distinguishes a subscription from an earlier one with the same id. It has all that decides which streams need a link.

@@ -98,7 +98,8 @@ func (m *Machine) add(link wake.Link) (err error) {
 		err = ErrLimit
 	case m.Head.Links >= m.node.MaxLinks:
 		err = fmt.Errorf("%w: a subscription has at most %d streams, and this one would have more", ErrLimit, m.node.MaxLinks)
-	case m.Head.Links > 0 || m.Requested: // a pattern's first link always fits, so its streams can be worked off one by one
+	case m.Head.Links > 0 || m.Requested:
+		// A pattern's first link always fits, so its streams can be worked off one by one.
 		err = m.reserveLink(link)
 	}
 	if err != nil {
@@ -248,7 +249,8 @@ func (m *Machine) view(link wake.Link) (view wake.View, ok bool) {
 func (m *Machine) follow(link wake.Link) (view wake.View, ok bool) {
 	info, exists := m.tail(link.Path)
 	next, keep := link.Follow(info, exists, m.Head.Config.Selects(link.Path))
-	if !exists { // show a stream that ends at the cursor, without work, which nothing could acknowledge
+	if !exists {
+		// Show a stream that ends at the cursor. It has no work, because nothing could acknowledge any.
 		info, next = stream.Info{ID: next.Acked.Incarnation, Tail: next.Acked.Position}, next.MoveTo(next.Acked)
 		next.CloseAcked = link.CloseAcked
 	}

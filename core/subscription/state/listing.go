@@ -18,7 +18,7 @@ const minBookmarked = 1024
 
 // Cursor is where a listing of streams goes on. Its maps are not changed in place.
 type Cursor struct {
-	Groups []GroupCursor // that are not listed to the end; empty before the first step, and after the last
+	Groups []GroupCursor // groups not fully listed; empty before the first step and after the last
 	// Streams that have not changed after these stamps may be left out. Unless the map is nil, expired streams are listed
 	// until a command records that: a corrected clock would revive them without a change, behind the bookmark.
 	After wake.Stamps
@@ -31,21 +31,22 @@ type Cursor struct {
 type GroupCursor struct {
 	Group uint32
 	First stream.Name
-	After uint64 // from Cursor.After: the stamp of the group, or else of its nearest ancestor that has one
+	// After is the group's stamp in Cursor.After, or else that of its nearest ancestor that has one.
+	After uint64
 }
 
 // Listing is a pass over the streams of a pattern: all of them, or those that have changed since a bookmark. It runs in
 // steps between the commits of the subscription, because one compare-and-set that spanned it would never succeed.
 type Listing struct {
 	Cursor Cursor
-	marks  wake.Blocks // when it began; nil unless it lists all streams
+	marks  wake.Blocks // the marks at the start; nil unless all streams are listed
 	unseen wake.Blocks // the marks whose streams it has not found so far; all steps share the map
 
-	bookmarks     bool // it began at BookmarkVersion
+	bookmarks     bool // the listing began at BookmarkVersion
 	listed        int
 	skippedCloses bool // see wake.Bookmark
 
-	pruning bool // it only looks for the marks of deleted streams, because there is a bookmark
+	pruning bool // a bookmark exists, so the listing only looks for marks of deleted streams
 	yields  bool // a pruning one has had its turn
 }
 

@@ -25,7 +25,7 @@ var ErrLimit = errors.New("subscription limit reached")
 // discards it after the commit or an error.
 type Machine struct {
 	Head    wake.Subscription
-	Version uint64 // of the head's record; 0 for a new subscription
+	Version uint64 // version of the head's record; 0 for a new subscription
 	Links   Links
 	Marks   Marks
 	Tails   map[string]stream.Info // by path; zero for a stream that clients cannot read
@@ -42,12 +42,13 @@ type Machine struct {
 
 // Node is what the rules depend on besides the subscription and its streams. Its methods do not wait.
 type Node struct {
-	FeatureVersion uint64 // that all members support
+	FeatureVersion uint64 // the feature version that all members support
 	MaxLinks       int
 	Memory         interface {
 		Reserve(bytes, spare int64) error
 	} // returns ErrLimit, wrapped, unless spare bytes stay free
-	Streams interface{ ReplacesTrimmed(*stream.Info) bool } // whether readers get a snapshot in place of trimmed bytes
+	// Streams reports whether readers get a snapshot in place of trimmed bytes.
+	Streams interface{ ReplacesTrimmed(*stream.Info) bool }
 }
 
 // New returns the machine of a record, with nothing else loaded.
@@ -111,7 +112,8 @@ func (m *Machine) storable(link wake.Link) wake.Link {
 		return link
 	}
 	stored := link.MoveTo(link.Acked)
-	if m.node.FeatureVersion >= feature.Recovery { // otherwise workers learn of them only in the wake that finds them
+	// Before this version, workers learn of skipped bytes only in the wake that finds them.
+	if m.node.FeatureVersion >= feature.Recovery {
 		stored.Skipped = link.Skipped
 	}
 	return stored

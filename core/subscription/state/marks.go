@@ -22,7 +22,7 @@ const keptFinished = 128
 // Marks are the loaded marks of a subscription's finished streams, with their staged changes.
 type Marks struct {
 	stored wake.Blocks // an empty block for one that does not exist
-	blocks wake.Blocks // with the staged changes
+	blocks wake.Blocks // the blocks with the staged changes applied
 }
 
 // Load supplies a stored block, which is empty if it does not exist.
@@ -142,7 +142,8 @@ func (b *Backfill) Visit(m *Machine, info stream.Info) error {
 func (b *Backfill) Finish(m *Machine, reached wake.Stamps) error {
 	for _, info := range b.closed {
 		path := info.Name.Path()
-		if m.Links.Staged[path] == nil && m.add(wake.LinkAtTail(path, false, info)) != nil { // a split may list a stream twice
+		// A split may list a stream twice.
+		if m.Links.Staged[path] == nil && m.add(wake.LinkAtTail(path, false, info)) != nil {
 			m.mark(info)
 		}
 	}

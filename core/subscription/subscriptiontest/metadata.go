@@ -28,7 +28,7 @@ type Metadata struct {
 	buckets        map[string]int64 // creation times
 
 	delay   bool                   // see DelayCommit
-	delayed []stream.MetadataBatch // until Settle
+	delayed []stream.MetadataBatch // batches held back until Settle
 }
 
 type record struct {

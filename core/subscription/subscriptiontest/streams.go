@@ -24,7 +24,7 @@ type Streams struct {
 	mu        sync.Mutex
 	lastID    uint64
 	shown     int
-	stamp     uint64 // of the last change
+	stamp     uint64 // stamp of the last change
 	changed   map[stream.Name]uint64
 	live      map[stream.Name]stream.Info
 	messages  map[stream.Name][]string

@@ -11,8 +11,9 @@ type Stamps map[uint32]uint64
 // Bookmark says how far the streams of a pattern have been listed: a stream whose last change is not after its group's
 // stamp has a link or a mark, or needs neither. So the next listing can leave it out.
 type Bookmark struct {
-	Stamps Stamps `json:"stamps"`           // not changed in place
-	Blocks int    `json:"blocks,omitempty"` // that the subscription had after the last listing of all streams
+	Stamps Stamps `json:"stamps"` // not changed in place
+	// Blocks is the number of mark blocks after the last listing of all streams.
+	Blocks int `json:"blocks,omitempty"`
 
 	// SkippedCloses means that some streams would need a link if closes were reported.
 	SkippedCloses bool `json:"skipped_closes,omitempty"`

@@ -17,7 +17,8 @@ const (
 	WakeStreamFull        Failure = "wake_stream_full"
 	WakeStreamUnavailable Failure = "wake_stream_unavailable"
 	StreamLimit           Failure = "stream_limit"
-	Unavailable           Failure = "unavailable" // never stored: the driver could not read or commit
+	// Unavailable means that the driver could not read or commit. It is never stored.
+	Unavailable Failure = "unavailable"
 )
 
 // Message explains a failure. It has no details of the error, which could describe a network that the client cannot see.
@@ -62,7 +63,7 @@ const DeliveryTimeout = 30 * time.Second
 // WebhookError is the last error of a webhook. It has no text, which could contain the URL or describe the server's network.
 type WebhookError struct {
 	Reason Reason `json:"reason,omitempty"`
-	Status int    `json:"http_status,omitempty"` // of BadStatus
+	Status int    `json:"http_status,omitempty"` // HTTP status if Reason is BadStatus
 }
 
 // Reason is the class of a WebhookError. The values are part of the API and of the record format.
@@ -70,10 +71,11 @@ type Reason string
 
 // The reasons.
 const (
-	BadStatus        Reason = "http_status"
-	TimedOut         Reason = "timeout"
-	LeaseExpired     Reason = "lease_expired"
-	NoAddress        Reason = "no_address" // also for a private one, or clients could find out which internal names exist
+	BadStatus    Reason = "http_status"
+	TimedOut     Reason = "timeout"
+	LeaseExpired Reason = "lease_expired"
+	// NoAddress also covers a private address, or clients could find out which internal names exist.
+	NoAddress        Reason = "no_address"
 	Refused          Reason = "connection_refused"
 	ConnectionFailed Reason = "connection_failed"
 	TLSFailed        Reason = "tls_failed"

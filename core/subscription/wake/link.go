@@ -15,9 +15,10 @@ type Link struct {
 	Acked    stream.Offset // everything before it is processed, or skipped
 	Skipped  uint64        // bytes that were trimmed before they were processed, since the last ack
 
-	CloseAcked bool  // the stream's close is processed too, or came before the link
-	Since      int64 // the work at the cursor has waited at least since then; Unix milliseconds, 0 if unknown
-	Attempt    Attempt
+	CloseAcked bool // the stream's close is processed too, or came before the link
+	// Since is a time by which the work at the cursor was waiting, in Unix milliseconds, or 0 if unknown.
+	Since   int64
+	Attempt Attempt
 }
 
 // MoveTo returns the link with another cursor, and without what described the work at the old one.

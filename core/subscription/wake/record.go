@@ -18,11 +18,11 @@ var ErrRecord = errors.New("unreadable subscription record")
 // The versions of the record formats, documented in docs/internals/formats/subscription.md.
 const (
 	recordVersion = 1
-	markedVersion = 2 // of a subscription with marks, which a reader must not overlook
-	bucketVersion = 3 // of a subscription outside the built-in bucket, with or without marks
+	markedVersion = 2 // a subscription with marks, which a reader must not overlook
+	bucketVersion = 3 // a subscription outside the built-in bucket, with or without marks
 	linkVersion   = 2
-	skipVersion   = 3 // of a link with skipped bytes, whose number follows
-	workVersion   = 4 // of a link with an acknowledged close, a time or an attempt
+	skipVersion   = 3 // a link with skipped bytes, whose number follows
+	workVersion   = 4 // a link with an acknowledged close, a time or an attempt
 	blockVersion  = 1
 )
 

@@ -44,7 +44,7 @@ type Subscription struct {
 
 	Blocks   int    `json:"blocks,omitempty"`   // number of blocks with marks of finished streams
 	Overflow bool   `json:"overflow,omitempty"` // streams wait for a link
-	Tenant   string `json:"tenant,omitempty"`   // whose share of the node's slots it uses
+	Tenant   string `json:"tenant,omitempty"`   // the tenant charged for the node's slots
 
 	BucketCreated int64 `json:"bucket_created_at,omitempty"` // 0 in the built-in bucket
 
@@ -55,21 +55,24 @@ type Subscription struct {
 	Holder     string `json:"holder,omitempty"`
 	Deadline   int64  `json:"lease_deadline,omitempty"`
 
-	Lease  int64 `json:"lease_ms,omitempty"`      // length of the lease; set only if its claim was offered the worker extension
-	Listed bool  `json:"listed,omitempty"`        // the holder has asked for work, so links have changed during its lease
-	Closes bool  `json:"report_closes,omitempty"` // a close is pending until it is acknowledged
+	// Lease is the length of the lease. It is set only if the claim was offered the worker extension.
+	Lease int64 `json:"lease_ms,omitempty"`
+	// Listed means that the holder has asked for work, so links have changed during its lease.
+	Listed bool `json:"listed,omitempty"`
+	Closes bool `json:"report_closes,omitempty"` // a close is pending until it is acknowledged
 
-	Attempts    int   `json:"failed_attempts,omitempty"` // in a row
+	Attempts    int   `json:"failed_attempts,omitempty"` // consecutive failed attempts
 	NextAttempt int64 `json:"next_attempt_at,omitempty"`
 
-	Since   int64  `json:"pending_since,omitempty"` // the first wake since a cursor was last acknowledged
-	Skipped uint64 `json:"skipped_bytes,omitempty"` // in all streams, ever
+	// Since is the time of the first wake since a cursor was last acknowledged.
+	Since   int64  `json:"pending_since,omitempty"`
+	Skipped uint64 `json:"skipped_bytes,omitempty"` // bytes ever skipped, in all streams
 
 	Cause Failure `json:"cause,omitempty"` // why the last wake event was not written
 
 	// LastError is not part of Cause, so that a release which cannot keep it up to date drops it.
 	LastError WebhookError `json:"webhook_error,omitzero"`
-	Page      Page         `json:"page,omitzero"` // of the current or last wake
+	Page      Page         `json:"page,omitzero"` // page of the current or last wake
 }
 
 // New returns an idle subscription. The configuration must be normalised.
@@ -130,7 +133,8 @@ func (s Subscription) Late(now int64) bool {
 func (s Subscription) Failed(now int64, draw float64) Subscription {
 	s.Attempts++
 	s.NextAttempt = now + Backoff(s.Attempts, draw)
-	if s.Page != (Page{}) { // retries would renew a long lease for ever, and only the next wake has the other streams
+	if s.Page != (Page{}) {
+		// Retries would renew a long lease for ever, and only the next wake has the other streams.
 		s.Deadline = min(s.Deadline, now+DeliveryTimeout.Milliseconds())
 	}
 	return s

@@ -107,7 +107,7 @@ func (c *Client) Send(ctx context.Context, r Request) (Reply, error) {
 	if err := c.policy.CheckURL(r.URL); err != nil {
 		return Reply{}, err
 	}
-	var handshakeFailed atomic.Bool // its errors have no common type
+	var handshakeFailed atomic.Bool // handshake errors have no common type
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) { handshakeFailed.Store(err != nil) },
 	})
@@ -162,7 +162,7 @@ type guard struct {
 	policy   Policy
 	resolver Resolver
 	connect  Dial          // nil: TCP
-	timeout  time.Duration // of one connection attempt
+	timeout  time.Duration // timeout of one connection attempt
 }
 
 // dial connects to "host:port". It is the transport's DialContext, so that no connection exists which was not validated.

@@ -35,7 +35,8 @@ func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 func (t *Transport) AppendEntries(
 	_ raft.ServerID, to raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse,
 ) error {
-	sent := *request // Raft reuses the request after a timeout, when the peer may not have handled it yet
+	// Raft reuses the request after a timeout, when the peer may not have handled it yet.
+	sent := *request
 	sent.LeaderCommitIndex = min(sent.LeaderCommitIndex, sent.PrevLogEntry+uint64(len(sent.Entries)))
 	return call(t, to, &sent, nil, response)
 }
