@@ -28,23 +28,25 @@ type Observer interface {
 // Replica is the state of a group on this node. Only one goroutine at a time applies log entries, but any number of
 // goroutines may read.
 type Replica struct {
-	observer     Observer
-	initialSlots slot.Share // the slots that the group owns, until a split records them in the replicated state
+	observer Observer
+	// initialSlots are the slots that the group owns, until a split records them in the replicated state.
+	initialSlots slot.Share
 
-	mu             iolock.RWMutex // the machine may read its index under it
-	machine        *stream.Machine
-	leads          bool
-	appends        rate
-	size           cachedSize
-	backlog        Backlog
-	cacheShare     cacheShare
-	lastStats      lastStats
-	streams        atomic.Int64                 // copy of machine.Streams(), readable without the lock
-	expired        atomic.Int64                 // likewise, of machine.Expired()
-	child          atomic.Pointer[stream.Child] // likewise, of machine.Child()
-	featureVersion atomic.Int64                 // likewise, of machine.FeatureVersion()
-	subscribed     atomic.Int64                 // likewise, of machine.SubscriptionMemory()
-	unflushedAt    atomic.Int64                 // likewise, of machine.Time() if there are unflushed bytes; otherwise 0
+	mu         iolock.RWMutex // the machine may read its index under it
+	machine    *stream.Machine
+	leads      bool
+	appends    rate
+	size       cachedSize
+	backlog    Backlog
+	cacheShare cacheShare
+	lastStats  lastStats
+	// These are copies of the machine's values, readable without the lock.
+	streams        atomic.Int64
+	expired        atomic.Int64
+	child          atomic.Pointer[stream.Child]
+	featureVersion atomic.Int64
+	subscribed     atomic.Int64 // machine.SubscriptionMemory()
+	unflushedAt    atomic.Int64 // machine.Time(), or 0 without unflushed bytes
 
 	// metadataSet is closed and replaced when a metadata entry may have a new version. It is guarded by mu.
 	metadataSet chan struct{}
@@ -226,7 +228,8 @@ func (r *Replica) hashDeferred() {
 	r.deferred = nil
 	r.hashing.Go(func() {
 		for _, d := range digests {
-			runtime.Gosched() // answers and journal writes go first, so that hashing fills the wait for the disk
+			// Answers and journal writes go first, so that hashing fills the wait for the disk.
+			runtime.Gosched()
 			d.Resolve()
 		}
 	})

@@ -20,7 +20,7 @@ type assembler struct {
 type fragments struct {
 	memory  *quota.Counter // counts parts
 	parts   [][]byte
-	size    int  // of all that have arrived
+	size    int  // bytes that have arrived
 	dropped bool // there was no memory for one, so none is kept
 }
 
