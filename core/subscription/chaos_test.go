@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 )
 
 // Whatever fails in between, once things are calm every byte of every stream
@@ -19,26 +20,26 @@ import (
 func TestNothingIsLostWhateverFails(t *testing.T) {
 	for seed := range uint64(25) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			inWorld(t, func(w *world) { newChaos(w, seed).run() })
+			subscriptiontest.InWorld(t, func(w *subscriptiontest.World) { newChaos(w, seed).run() })
 		})
 	}
 }
 
 type chaos struct {
-	*world
+	*subscriptiontest.World
 	random *rand.Rand
 	faulty atomic.Bool
 	faults atomic.Uint64
 	claim  *subscription.Claim // the claim held on the pull-wake subscription, or nil
 }
 
-func newChaos(w *world, seed uint64) *chaos {
-	c := &chaos{world: w, random: rand.New(rand.NewPCG(seed, 0))}
-	c.metadata.Fail(func(string, string) error { return c.fault(7) })
-	c.streams.Fail(func(string, string) error { return c.fault(11) })
+func newChaos(w *subscriptiontest.World, seed uint64) *chaos {
+	c := &chaos{World: w, random: rand.New(rand.NewPCG(seed, 0))}
+	c.Metadata.Fail(func(string, string) error { return c.fault(7) })
+	c.Streams.Fail(func(string, string) error { return c.fault(11) })
 	w.Close()
-	w.limits = subscription.Limits{Hints: 3}
-	w.start()
+	w.Limits = subscription.Limits{Hints: 3}
+	w.Start()
 	return c
 }
 
@@ -51,9 +52,9 @@ func (c *chaos) fault(nth uint64) error {
 }
 
 func (c *chaos) run() {
-	c.streams.Create("wake/pool")
-	c.webhook("hook", "events/**")
-	c.pull("pull", "events/**")
+	c.Streams.Create("wake/pool")
+	c.Webhook("hook", "events/**")
+	c.Pull("pull", "events/**")
 	c.faulty.Store(true)
 	for range 150 {
 		c.step()
@@ -66,7 +67,7 @@ func (c *chaos) run() {
 func (c *chaos) step() {
 	switch n := c.random.IntN(10); {
 	case n < 4:
-		c.streams.Write(fmt.Sprintf("events/%d", c.random.IntN(6)), "x")
+		c.Streams.Write(fmt.Sprintf("events/%d", c.random.IntN(6)), "x")
 	case n < 6:
 		c.answer(c.random.IntN(3))
 	case n < 8:
@@ -84,13 +85,13 @@ func (c *chaos) step() {
 // crash replaces the manager; like a node, it tries until its metadata entries answer.
 func (c *chaos) crash() {
 	c.faulty.Store(false)
-	c.restart(time.Duration(c.random.IntN(15_000)) * time.Millisecond)
+	c.Restart(time.Duration(c.random.IntN(15_000)) * time.Millisecond)
 	c.faulty.Store(true)
 }
 
 // answer ends a delivery: well, not finished, or badly.
 func (c *chaos) answer(how int) {
-	d := c.endpoint.Poll()
+	d := c.Endpoint.Poll()
 	switch {
 	case d == nil:
 	case how == 2:
@@ -114,7 +115,7 @@ func (c *chaos) work(ctx context.Context) {
 			acks = append(acks, subscription.Ack{Stream: view.Path, Offset: view.Tail})
 		}
 	}
-	_, _ = c.Ack(ctx, "pull", report(*c.claim, c.random.IntN(2) == 0, acks...))
+	_, _ = c.Ack(ctx, "pull", subscriptiontest.ReportOf(*c.claim, c.random.IntN(2) == 0, acks...))
 	if c.random.IntN(2) == 0 {
 		c.claim = nil
 	}
@@ -126,7 +127,7 @@ func (c *chaos) calm() {
 	for i := range 120 {
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
-		if d := c.endpoint.Poll(); d != nil {
+		if d := c.Endpoint.Poll(); d != nil {
 			d.Answer(true, nil)
 		}
 		if i%3 == 0 {
@@ -134,14 +135,14 @@ func (c *chaos) calm() {
 		}
 	}
 	synctest.Wait()
-	events := wakeEvents(c.world)
+	events := subscriptiontest.WakeEvents(c.World)
 	for _, id := range []string{"hook", "pull"} {
 		c.wantAllAcknowledged(id)
 	}
-	c.streams.Write("events/0", "x") // and both still listen
-	c.delivery().Answer(true, nil)
-	if n := wakeEvents(c.world); n != events+1 {
-		c.t.Errorf("%d wake events after one append, want 1", n-events)
+	c.Streams.Write("events/0", "x") // and both still listen
+	c.Delivery().Answer(true, nil)
+	if n := subscriptiontest.WakeEvents(c.World); n != events+1 {
+		c.T.Errorf("%d wake events after one append, want 1", n-events)
 	}
 }
 
@@ -154,24 +155,24 @@ func (c *chaos) finishPull() {
 	for _, view := range claim.Streams {
 		acks = append(acks, subscription.Ack{Stream: view.Path, Offset: view.Tail})
 	}
-	_, err = c.Ack(context.Background(), "pull", report(claim, true, acks...))
-	c.check(err)
+	_, err = c.Ack(context.Background(), "pull", subscriptiontest.ReportOf(claim, true, acks...))
+	c.Check(err)
 }
 
 func (c *chaos) wantAllAcknowledged(id string) {
-	c.t.Helper()
+	c.T.Helper()
 	d, err := c.Describe(context.Background(), id)
-	c.check(err)
+	c.Check(err)
 	acked := make(map[string]uint64)
 	for _, link := range d.Streams {
 		acked[link.Path] = link.Acked.Position
 	}
 	// The streams fit in one step.
-	infos, _, err := c.streams.List(context.Background(), "v1/events/", subscription.Cursor{})
-	c.check(err)
+	infos, _, err := c.Streams.List(context.Background(), "v1/events/", subscription.Cursor{})
+	c.Check(err)
 	for _, info := range infos {
 		if path := info.Name.Path(); acked[path] != info.Tail {
-			c.t.Errorf("%s acknowledged %d of %d bytes of %s: %+v", id, acked[path], info.Tail, path, d.Subscription)
+			c.T.Errorf("%s acknowledged %d of %d bytes of %s: %+v", id, acked[path], info.Tail, path, d.Subscription)
 		}
 	}
 }

@@ -10,86 +10,87 @@ import (
 	"time"
 
 	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
 )
 
 // smallMemory holds some hundred links.
 const smallMemory = 64 << 10
 
-func (w *world) wantMemoryWithin(limit int64) {
-	w.t.Helper()
+func wantMemoryWithin(w *subscriptiontest.World, limit int64) {
+	w.T.Helper()
 	synctest.Wait()
-	if used, _ := w.metadata.Memory(""); used > limit {
-		w.t.Fatalf("subscriptions take %d bytes, and may take %d", used, limit)
+	if used, _ := w.Metadata.Memory(""); used > limit {
+		w.T.Fatalf("subscriptions take %d bytes, and may take %d", used, limit)
 	}
 }
 
 func TestConcurrentRequestsKeepToTheMemory(t *testing.T) {
-	inJobs(t, subscription.Limits{Memory: smallMemory}, func(j *jobs) {
+	subscriptiontest.InJobs(t, subscription.Limits{Memory: smallMemory}, func(j *subscriptiontest.Jobs) {
 		long := strings.Repeat("n", 1000)
 		for i := range 5 {
-			j.streams.Create(fmt.Sprint("jobs/", long, i))
+			j.Streams.Create(fmt.Sprint("jobs/", long, i))
 		}
 		config := wake.Config{Type: wake.PullWake, Pattern: "jobs/*", WakeStream: "wake/pool"}
-		j.create("s", config)
+		j.MustCreate("s", config)
 		var all sync.WaitGroup
 		for i := range 20 {
 			all.Go(func() {
-				if _, _, err := j.Create(j.t.Context(), fmt.Sprint("s", i), base, config); err != nil {
-					j.wantErr(err, subscription.ErrLimit)
+				if _, _, err := j.Create(j.T.Context(), fmt.Sprint("s", i), subscriptiontest.BaseURL, config); err != nil {
+					j.WantErr(err, subscription.ErrLimit)
 				}
 			})
 			all.Go(func() {
-				if err := j.AddStreams(j.t.Context(), "s", []string{fmt.Sprint(long, i)}); err != nil {
-					j.wantErr(err, subscription.ErrLimit)
+				if err := j.AddStreams(j.T.Context(), "s", []string{fmt.Sprint(long, i)}); err != nil {
+					j.WantErr(err, subscription.ErrLimit)
 				}
 			})
 		}
 		all.Wait()
-		j.wantMemoryWithin(smallMemory * 3 / 4)
+		wantMemoryWithin(j.World, smallMemory*3/4)
 
 		for i := range 20 {
-			j.check(j.Delete(j.t.Context(), fmt.Sprint("s", i)))
+			j.Check(j.Delete(j.T.Context(), fmt.Sprint("s", i)))
 		}
-		j.check(j.Delete(j.t.Context(), "s"))
-		j.wantMemoryWithin(0)
-		j.create("later", config)
+		j.Check(j.Delete(j.T.Context(), "s"))
+		wantMemoryWithin(j.World, 0)
+		j.MustCreate("later", config)
 	})
 }
 
 func TestStreamsThatAPatternFindsWaitForMemory(t *testing.T) {
-	inJobs(t, subscription.Limits{Memory: smallMemory}, func(j *jobs) {
-		j.pool("s", "jobs/*")
-		j.add(800)
-		j.wantMemoryWithin(smallMemory)
-		j.wantFailure(wake.StreamLimit)
-		j.drain()
-		j.wantDoneOnce(800)
-		j.wantFailure("")
+	subscriptiontest.InJobs(t, subscription.Limits{Memory: smallMemory}, func(j *subscriptiontest.Jobs) {
+		j.Pool("s", "jobs/*")
+		j.Add(800)
+		wantMemoryWithin(j.World, smallMemory)
+		j.WantFailure(wake.StreamLimit)
+		j.Drain()
+		j.WantDoneOnce(800)
+		j.WantFailure("")
 	})
 }
 
 func TestWorkGoesOnWhenSubscriptionsExceedTheMemory(t *testing.T) {
-	inJobs(t, subscription.Limits{}, func(j *jobs) {
-		j.pool("s", "jobs/*")
-		j.limits.Memory = 1 << 10
-		j.restart(0)
-		j.add(50)
-		if links := j.describe("s").Links; links != 1 {
+	subscriptiontest.InJobs(t, subscription.Limits{}, func(j *subscriptiontest.Jobs) {
+		j.Pool("s", "jobs/*")
+		j.Limits.Memory = 1 << 10
+		j.Restart(0)
+		j.Add(50)
+		if links := j.MustDescribe("s").Links; links != 1 {
 			t.Errorf("the subscription has %d links", links)
 		}
-		j.drain()
-		j.wantDoneOnce(50)
+		j.Drain()
+		j.WantDoneOnce(50)
 	})
 }
 
 // A delivery's slots are counted by the length of its paths.
 func TestAWebhookRequestDoesNotInflatePaths(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.webhook("s", "events/*")
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Webhook("s", "events/*")
 		path := "events/" + strings.Repeat("<&>", 300)
-		w.streams.Write(path, "x")
-		d := w.delivery()
+		w.Streams.Write(path, "x")
+		d := w.Delivery()
 		if d.Streams[0].Path != path || len(d.Body) > 2*len(path) {
 			t.Errorf("a path of %d bytes makes a body of %d", len(path), len(d.Body))
 		}
@@ -100,58 +101,58 @@ func TestAWebhookRequestDoesNotInflatePaths(t *testing.T) {
 // The paths that wait exceed their memory too, so they are dropped and listed again.
 func TestNoJobIsLostWhileItsLinkWaitsForMemory(t *testing.T) {
 	for seed := range uint64(2) {
-		inJobs(t, subscription.Limits{Memory: 16 << 10}, func(j *jobs) {
+		subscriptiontest.InJobs(t, subscription.Limits{Memory: 16 << 10}, func(j *subscriptiontest.Jobs) {
 			random := rand.New(rand.NewPCG(seed, 0))
-			j.pool("s", "jobs/*")
+			j.Pool("s", "jobs/*")
 			for range 20 {
 				switch random.IntN(6) {
 				case 0:
-					j.restart(time.Second)
+					j.Restart(time.Second)
 				case 1:
-					j.feed.Restored()
+					j.Feed.Restored()
 				case 2:
-					j.work()
+					j.Work()
 				case 3:
 					synctest.Wait()
-					if c, err := j.Claim(j.t.Context(), "s", "worker", subscription.Terms{}); err == nil {
-						j.add(random.IntN(80))
-						j.record(c.Streams)
-						j.finish("s", c)
+					if c, err := j.Claim(j.T.Context(), "s", "worker", subscription.Terms{}); err == nil {
+						j.Add(random.IntN(80))
+						j.Record(c.Streams)
+						j.Finish("s", c)
 					}
 				default:
-					j.add(random.IntN(80))
+					j.Add(random.IntN(80))
 				}
 			}
-			j.drain()
-			j.wantDoneOnce(j.created)
-			j.wantFailure("")
+			j.Drain()
+			j.WantDoneOnce(j.Created)
+			j.WantFailure("")
 		})
 	}
 }
 
 func TestInheritedSubscriptionsGrowUpToTwiceTheMemory(t *testing.T) {
-	inJobs(t, subscription.Limits{}, func(j *jobs) {
+	subscriptiontest.InJobs(t, subscription.Limits{}, func(j *subscriptiontest.Jobs) {
 		for i := range 20 {
-			j.pool(fmt.Sprint("other", i), "others/*")
+			j.Pool(fmt.Sprint("other", i), "others/*")
 		}
-		j.pool("s", "jobs/*")
-		j.limits.Memory = smallMemory
+		j.Pool("s", "jobs/*")
+		j.Limits.Memory = smallMemory
 		restart := func() {
-			j.restart(0)
-			used, _ := j.metadata.Memory("")
+			j.Restart(0)
+			used, _ := j.Metadata.Memory("")
 			j.Inherit(used)
 		}
 		restart()
-		j.add(20)
-		if links := j.describe("s").Links; links != 20 {
+		j.Add(20)
+		if links := j.MustDescribe("s").Links; links != 20 {
 			t.Errorf("the subscription has %d links, want 20", links)
 		}
-		j.check(j.AddStreams(j.t.Context(), "s", []string{"named"}))
-		j.pool("new", "jobs/*")
+		j.Check(j.AddStreams(j.T.Context(), "s", []string{"named"}))
+		j.Pool("new", "jobs/*")
 		for range 6 {
 			restart()
-			j.add(100)
+			j.Add(100)
 		}
-		j.wantMemoryWithin(2 * smallMemory)
+		wantMemoryWithin(j.World, 2*smallMemory)
 	})
 }

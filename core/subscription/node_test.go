@@ -55,7 +55,7 @@ func newSite(t testing.TB, disk vfs.FS, dir string, limits subscription.Limits) 
 	s.open()
 	_, err = s.node.Create(t.Context(), &stream.Command{Name: "v1/wakes", ContentType: "application/json", Expiry: stream.Forever()})
 	s.check(err)
-	_, _, err = s.Create(t.Context(), "s", base, pullTo("wakes", "jobs/*"))
+	_, _, err = s.Create(t.Context(), "s", subscriptiontest.BaseURL, pullTo("wakes", "jobs/*"))
 	s.check(err)
 	return s
 }
@@ -91,7 +91,7 @@ func (s *site) add(from, to int) {
 	for first := range count {
 		writers.Go(func() {
 			for i := from + first; i < to; i += count {
-				c := &stream.Command{Name: stream.Name("v1/" + jobPath(i)), Data: []byte("x"), Close: true, Expiry: stream.Forever()}
+				c := &stream.Command{Name: stream.Name("v1/" + subscriptiontest.JobPath(i)), Data: []byte("x"), Close: true, Expiry: stream.Forever()}
 				if _, err := s.node.Create(s.t.Context(), c); err != nil {
 					s.t.Error(err)
 				}
@@ -114,7 +114,7 @@ func (s *site) work() (pending int) {
 			acks = append(acks, subscription.Ack{Stream: view.Path, Offset: view.Tail})
 		}
 	}
-	_, err = s.Ack(s.t.Context(), "s", report(c, true, acks...))
+	_, err = s.Ack(s.t.Context(), "s", subscriptiontest.ReportOf(c, true, acks...))
 	s.check(err)
 	return len(acks)
 }
@@ -207,7 +207,7 @@ func BenchmarkJobs(b *testing.B) {
 	}
 	b.StopTimer()
 	begin = time.Now()
-	_, _, err := s.Create(b.Context(), "late", base, pullTo("wakes", "jobs/*"))
+	_, _, err := s.Create(b.Context(), "late", subscriptiontest.BaseURL, pullTo("wakes", "jobs/*"))
 	s.check(err)
 	b.ReportMetric(float64(time.Since(begin).Nanoseconds())/float64(created), "ns/listed")
 	if done != created {

@@ -9,52 +9,43 @@ import (
 	"testing"
 	"time"
 
-	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
 	"ursula/core/subscription/webhook"
 )
 
-// writeLong writes to more streams than fit into two requests. JSON doubles the length of their paths.
-func (w *world) writeLong() (paths []string) {
-	for i := range 70 {
-		paths = append(paths, fmt.Sprintf("events/%02d%s", i, strings.Repeat(`"`, 900)))
-		w.streams.Write(paths[i], "x")
-	}
-	return paths
-}
-
 func TestBusyStreamsTakeTurnsInBodiesOfLimitedSize(t *testing.T) {
-	inWorld(t, func(w *world) {
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		id := strings.Repeat(`"`, subscription.MaxID)
-		w.webhook(id, "events/*")
+		w.Webhook(id, "events/*")
 		w.Close()
-		paths := w.writeLong()
-		w.start()
+		paths := w.WriteLong()
+		w.Start()
 		seen := make(map[string]bool)
 		for range 3 {
-			w.delivery()
-			w.restart(0)
-			d := w.delivery()
+			w.Delivery()
+			w.Restart(0)
+			d := w.Delivery()
 			if len(d.Body) > wake.MaxWebhookBody {
 				t.Errorf("the body has %d bytes", len(d.Body))
 			}
 			for _, s := range d.Streams {
-				if seen[s.Path] = true; s.Acked != w.streams.Offset(s.Path, 0) {
+				if seen[s.Path] = true; s.Acked != w.Streams.Offset(s.Path, 0) {
 					t.Errorf("%.9s was acknowledged before it was shown", s.Path)
 				}
 			}
-			w.writeLong()
+			w.WriteLong()
 			d.Answer(true, nil)
 		}
 		if len(seen) != len(paths) {
 			t.Errorf("three wakes have shown %d of %d streams", len(seen), len(paths))
 		}
 		for range 3 {
-			w.delivery().Answer(true, nil)
+			w.Delivery().Answer(true, nil)
 		}
-		w.noDelivery()
-		if work := w.describe(id).Work; work.Streams != 0 {
+		w.NoDelivery()
+		if work := w.MustDescribe(id).Work; work.Streams != 0 {
 			t.Errorf("left: %+v", work)
 		}
 	})
@@ -62,14 +53,14 @@ func TestBusyStreamsTakeTurnsInBodiesOfLimitedSize(t *testing.T) {
 
 func TestStreamsThatAReceiverRefusesDoNotKeepOthersOut(t *testing.T) {
 	for _, lease := range []int64{1000, 30_000, 600_000} {
-		inWorld(t, func(w *world) {
-			w.create("s", wake.Config{Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: lease})
+		subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+			w.MustCreate("s", wake.Config{Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: lease})
 			w.Close()
-			paths := w.writeLong()
-			w.start()
+			paths := w.WriteLong()
+			w.Start()
 			seen := make(map[string]bool)
 			for range 10 {
-				d := w.endpoint.Next()
+				d := w.Endpoint.Next()
 				for _, s := range d.Streams {
 					seen[s.Path] = true
 				}
@@ -82,46 +73,21 @@ func TestStreamsThatAReceiverRefusesDoNotKeepOthersOut(t *testing.T) {
 	}
 }
 
-func TestAWakeEndsOnlyTheReportsOfSkippedBytesThatItHasShown(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.webhook("s", "events/*")
-		w.Close()
-		paths := w.writeLong()
-		for _, path := range paths {
-			w.streams.Change(path, func(info *stream.Info) { info.First = info.Tail })
-		}
-		w.start()
-		skipped := uint64(0)
-		for range 3 {
-			d := w.delivery()
-			for _, s := range d.Streams {
-				skipped += s.Skipped
-			}
-			_, err := w.Callback(t.Context(), "s", callback(d, true))
-			w.check(err)
-			d.Answer(false, nil)
-		}
-		if w.noDelivery(); skipped != uint64(len(paths)) {
-			t.Errorf("%d of %d skipped bytes were reported", skipped, len(paths))
-		}
-	})
-}
-
 func TestIdleNamedStreamsFollowThePendingOnesWhileTheyFit(t *testing.T) {
-	inWorld(t, func(w *world) {
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		named := []string{"a", "absent"}
 		for i := range 900 {
 			named = append(named, fmt.Sprint("more/", i))
 		}
-		w.streams.Write("a", "x")
-		w.streams.Write("events/idle", "x")
-		w.webhook("s", "events/*", named...)
-		w.streams.Write("events/z", "x")
-		d := w.delivery()
+		w.Streams.Write("a", "x")
+		w.Streams.Write("events/idle", "x")
+		w.Webhook("s", "events/*", named...)
+		w.Streams.Write("events/z", "x")
+		d := w.Delivery()
 		if len(d.Body) > wake.MaxWebhookBody || len(d.Streams) < 300 {
 			t.Fatalf("%d streams in %d bytes", len(d.Streams), len(d.Body))
 		}
-		report := callback(d, true)
+		report := subscriptiontest.Callback(d, true)
 		for i, want := range []string{"events/z", "a", "absent", "more/0"} {
 			s := d.Streams[i]
 			if s.Path != want || s.Pending != (i == 0) {
@@ -129,38 +95,38 @@ func TestIdleNamedStreamsFollowThePendingOnesWhileTheyFit(t *testing.T) {
 			}
 			report.Acks = append(report.Acks, subscription.Ack{Stream: s.Path, Offset: s.Tail})
 		}
-		w.streams.Write("a", "x")
-		w.streams.Write("absent", "x")
+		w.Streams.Write("a", "x")
+		w.Streams.Write("absent", "x")
 		_, err := w.Callback(t.Context(), "s", report)
-		w.check(err)
+		w.Check(err)
 		d.Answer(false, nil)
-		if got := pendingPaths(w.delivery().Streams); got != "a absent" {
+		if got := subscriptiontest.PendingPaths(w.Delivery().Streams); got != "a absent" {
 			t.Errorf("after the acks of idle streams, %q are pending", got)
 		}
 	})
 }
 
 func TestNewWorkNeedNotWaitForItsRangeUnlessARequestHasFailed(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.webhook("s", "events/*", "idle")
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Webhook("s", "events/*", "idle")
 		w.Close()
-		w.writeLong()
-		w.start()
-		d := w.delivery()
+		w.WriteLong()
+		w.Start()
+		d := w.Delivery()
 		has := func(path string) bool {
 			return slices.ContainsFunc(d.Streams, func(s subscription.StreamView) bool { return s.Path == path })
 		}
 		time.Sleep(time.Second)
-		w.streams.Write("events/0", "x")
-		_, err := w.Callback(t.Context(), "s", callback(d, true))
-		w.check(err)
+		w.Streams.Write("events/0", "x")
+		_, err := w.Callback(t.Context(), "s", subscriptiontest.Callback(d, true))
+		w.Check(err)
 		d.Answer(false, nil)
-		d = w.delivery()
+		d = w.Delivery()
 		if !has("events/0") || has("idle") || len(d.Body) > wake.MaxWebhookBody {
 			t.Errorf("new: %t, idle: %t, %d bytes", has("events/0"), has("idle"), len(d.Body))
 		}
 		d.Answer(false, errEndpoint)
-		d = w.endpoint.Next()
+		d = w.Endpoint.Next()
 		if has("events/0") {
 			t.Error("the retry has a stream outside its range")
 		}
@@ -168,62 +134,62 @@ func TestNewWorkNeedNotWaitForItsRangeUnlessARequestHasFailed(t *testing.T) {
 }
 
 func TestARetryWithoutWorkIsNotSent(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.webhook("s", "events/*", "idle")
-		w.streams.Write("events/a", "x")
-		w.delivery().Answer(false, errEndpoint)
-		w.streams.Delete("events/a")
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Webhook("s", "events/*", "idle")
+		w.Streams.Write("events/a", "x")
+		w.Delivery().Answer(false, errEndpoint)
+		w.Streams.Delete("events/a")
 		time.Sleep(2 * time.Second)
-		w.noDelivery()
-		w.wantFailure("")
+		w.NoDelivery()
+		w.WantFailure("")
 	})
 }
 
 // wantLastError checks the status, the listing and the metric of the only subscription, and the text of its message.
-func (w *world) wantLastError(want wake.WebhookError, text string) {
-	w.t.Helper()
-	w.wantFailure(wake.WebhookFailed)
-	listed, _, err := w.Select(w.t.Context(), subscription.Query{Bucket: w.describe("s").Bucket(), Limit: 1})
-	w.check(err)
-	for _, s := range []wake.Subscription{w.describe("s").Subscription, listed[0]} {
+func wantLastError(w *subscriptiontest.World, want wake.WebhookError, text string) {
+	w.T.Helper()
+	w.WantFailure(wake.WebhookFailed)
+	listed, _, err := w.Select(w.T.Context(), subscription.Query{Bucket: w.MustDescribe("s").Bucket(), Limit: 1})
+	w.Check(err)
+	for _, s := range []wake.Subscription{w.MustDescribe("s").Subscription, listed[0]} {
 		if message := s.LastError.Message(s.Config.LeaseTTL); s.LastError != want || !strings.Contains(message, text) {
-			w.t.Errorf("the last error is %+v: %s; want %+v: %s", s.LastError, message, want, text)
+			w.T.Errorf("the last error is %+v: %s; want %+v: %s", s.LastError, message, want, text)
 		}
 	}
 }
 
 func TestTheLastErrorLastsUntilTheNextOutcome(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.webhook("s", "events/*")
-		w.streams.Write("events/a", "x")
-		w.delivery().Answer(false, &webhook.StatusError{Status: 413})
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Webhook("s", "events/*")
+		w.Streams.Write("events/a", "x")
+		w.Delivery().Answer(false, &webhook.StatusError{Status: 413})
 		tooLarge := wake.WebhookError{Reason: wake.BadStatus, Status: 413}
-		w.wantLastError(tooLarge, "413; let it accept bodies of 64 KiB")
+		wantLastError(w, tooLarge, "413; let it accept bodies of 64 KiB")
 		time.Sleep(2 * time.Second)
-		w.delivery()
-		w.wantLastError(tooLarge, "413")
-		w.restart(0)
-		w.wantLastError(tooLarge, "413")
-		w.delivery().Answer(false, webhook.ErrUnreachable)
-		w.wantLastError(wake.WebhookError{Reason: wake.ConnectionFailed}, "could not connect")
+		w.Delivery()
+		wantLastError(w, tooLarge, "413")
+		w.Restart(0)
+		wantLastError(w, tooLarge, "413")
+		w.Delivery().Answer(false, webhook.ErrUnreachable)
+		wantLastError(w, wake.WebhookError{Reason: wake.ConnectionFailed}, "could not connect")
 
-		w.streams.Fail(func(string, string) error { return errors.New("no leader") })
+		w.Streams.Fail(func(string, string) error { return errors.New("no leader") })
 		time.Sleep(2500 * time.Millisecond)
-		w.streams.Fail(nil)
-		w.wantLastError(wake.WebhookError{Reason: wake.NotSent}, "server's health")
+		w.Streams.Fail(nil)
+		wantLastError(w, wake.WebhookError{Reason: wake.NotSent}, "server's health")
 		time.Sleep(5 * time.Second)
-		w.delivery().Answer(false, nil)
-		w.wantFailure("")
+		w.Delivery().Answer(false, nil)
+		w.WantFailure("")
 	})
 }
 
 func TestAnUnknownHostLooksLikeAPrivateOne(t *testing.T) {
 	for _, err := range []error{webhook.ErrUnresolved, webhook.ErrRejected} {
-		inWorld(t, func(w *world) {
-			w.webhook("s", "events/*")
-			w.streams.Write("events/a", "x")
-			w.delivery().Answer(false, err)
-			w.wantLastError(wake.WebhookError{Reason: wake.NoAddress}, "DNS")
+		subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+			w.Webhook("s", "events/*")
+			w.Streams.Write("events/a", "x")
+			w.Delivery().Answer(false, err)
+			wantLastError(w, wake.WebhookError{Reason: wake.NoAddress}, "DNS")
 		})
 	}
 }
@@ -237,53 +203,53 @@ func TestAReceiverHasItsLeaseToAnswerAndAtMost30Seconds(t *testing.T) {
 		30_000:  {30 * time.Second, "within 30s, and was cut off; answer at once"},
 		600_000: {30 * time.Second, "within 30s, and was cut off; answer at once"},
 	} {
-		inWorld(t, func(w *world) {
-			w.create("s", wake.Config{Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: lease})
-			w.streams.Write("events/a", "x")
-			late := w.delivery()
+		subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+			w.MustCreate("s", wake.Config{Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: lease})
+			w.Streams.Write("events/a", "x")
+			late := w.Delivery()
 			time.Sleep(c.limit - time.Millisecond)
-			w.wantFailure("")
+			w.WantFailure("")
 			time.Sleep(time.Millisecond)
-			w.wantLastError(wake.WebhookError{Reason: wake.TimedOut}, c.text)
+			wantLastError(w, wake.WebhookError{Reason: wake.TimedOut}, c.text)
 			late.Answer(true, nil)
 			time.Sleep(wake.DeliveryTimeout / 20)
-			w.wantLinks("s", "events/a glob 0")
-			w.delivery().Answer(true, nil)
-			w.wantFailure("")
-			w.wantLinks("s", "events/a glob 1")
+			w.WantLinks("s", "events/a glob 0")
+			w.Delivery().Answer(true, nil)
+			w.WantFailure("")
+			w.WantLinks("s", "events/a glob 1")
 		})
 	}
 }
 
 func TestAnExpiredLeaseShowsUntilTheReceiverReports(t *testing.T) {
-	for name, recover := range map[string]func(*world, subscription.Report){
-		"callback": func(w *world, r subscription.Report) {
-			_, err := w.Callback(w.t.Context(), "s", r)
-			w.check(err)
+	for name, recover := range map[string]func(*subscriptiontest.World, subscription.Report){
+		"callback": func(w *subscriptiontest.World, r subscription.Report) {
+			_, err := w.Callback(w.T.Context(), "s", r)
+			w.Check(err)
 		},
-		"done": func(w *world, _ subscription.Report) {
+		"done": func(w *subscriptiontest.World, _ subscription.Report) {
 			time.Sleep(10 * time.Second)
-			w.delivery().Answer(true, nil)
+			w.Delivery().Answer(true, nil)
 		},
-		"nothing is left": func(w *world, r subscription.Report) {
-			r.Acks = []subscription.Ack{w.ack("events/a", 1)}
-			_, err := w.Callback(w.t.Context(), "s", r)
-			w.check(err)
+		"nothing is left": func(w *subscriptiontest.World, r subscription.Report) {
+			r.Acks = []subscription.Ack{w.AckAt("events/a", 1)}
+			_, err := w.Callback(w.T.Context(), "s", r)
+			w.Check(err)
 			time.Sleep(10 * time.Second)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
-				w.webhook("s", "events/*")
-				w.streams.Write("events/a", "x")
-				w.delivery().Answer(false, nil)
-				w.wantFailure("")
+			subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+				w.Webhook("s", "events/*")
+				w.Streams.Write("events/a", "x")
+				w.Delivery().Answer(false, nil)
+				w.WantFailure("")
 				time.Sleep(10 * time.Second)
-				d := w.delivery()
+				d := w.Delivery()
 				d.Answer(false, nil)
-				w.wantLastError(wake.WebhookError{Reason: wake.LeaseExpired}, "lease of 10s expired")
-				recover(w, callback(d, false))
-				w.wantFailure("")
+				wantLastError(w, wake.WebhookError{Reason: wake.LeaseExpired}, "lease of 10s expired")
+				recover(w, subscriptiontest.Callback(d, false))
+				w.WantFailure("")
 			})
 		})
 	}
@@ -291,17 +257,17 @@ func TestAnExpiredLeaseShowsUntilTheReceiverReports(t *testing.T) {
 
 func TestALateRequestHasAtLeastHalfOfTheLease(t *testing.T) {
 	for reading, want := range map[time.Duration]int64{4 * time.Second: 6000, 6 * time.Second: 10_000} {
-		inWorld(t, func(w *world) {
-			w.webhook("s", "", "a")
-			w.streams.Fail(func(string, string) error {
+		subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+			w.Webhook("s", "", "a")
+			w.Streams.Fail(func(string, string) error {
 				time.Sleep(reading)
 				return nil
 			})
-			w.streams.Write("a", "x")
-			d := w.endpoint.Next()
-			w.streams.Fail(nil)
+			w.Streams.Write("a", "x")
+			d := w.Endpoint.Next()
+			w.Streams.Fail(nil)
 			sent := time.Now().UnixMilli()
-			if left := w.describe("s").Deadline - sent; left != want {
+			if left := w.MustDescribe("s").Deadline - sent; left != want {
 				t.Errorf("after %v, the request has %d ms", reading, left)
 			}
 			d.Answer(true, nil)
@@ -310,19 +276,19 @@ func TestALateRequestHasAtLeastHalfOfTheLease(t *testing.T) {
 }
 
 func TestTheLogHasAWebhooksErrorsAndExpiredLeases(t *testing.T) {
-	inWorld(t, func(w *world) {
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		w.Close()
 		var log strings.Builder
 		var err error
-		w.Manager, err = subscription.Open(w.metadata, w.streams, subscription.Options{
-			Sender: w.endpoint, Feed: w.feed, Log: slog.New(slog.NewTextHandler(&log, nil)),
+		w.Manager, err = subscription.Open(w.Metadata, w.Streams, subscription.Options{
+			Sender: w.Endpoint, Feed: w.Feed, Log: slog.New(slog.NewTextHandler(&log, nil)),
 		})
-		w.check(err)
-		w.webhook("s", "events/*")
-		w.streams.Write("events/a", "x")
-		w.delivery().Answer(false, errEndpoint)
+		w.Check(err)
+		w.Webhook("s", "events/*")
+		w.Streams.Write("events/a", "x")
+		w.Delivery().Answer(false, errEndpoint)
 		time.Sleep(12 * time.Second) // the retry gets no answer
-		w.restart(0)
+		w.Restart(0)
 		if text := log.String(); !strings.Contains(text, errEndpoint.Error()) || !strings.Contains(text, "reason=timeout") {
 			t.Error(text)
 		}

@@ -7,35 +7,36 @@ import (
 
 	"ursula/core/stream"
 	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
 )
 
 // An offset before the tail of a JSON stream is checked by a read, which may ask another node.
 func TestAcksAreCheckedConcurrently(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.pool("s", "jobs/*")
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Pool("s", "jobs/*")
 		var acks []subscription.Ack
 		for i := range 100 {
 			path := fmt.Sprint("jobs/", i)
-			w.streams.Create(path)
-			w.streams.Write(path, "12")
-			w.streams.Write(path, "34")
-			acks = append(acks, w.ack(path, 2))
+			w.Streams.Create(path)
+			w.Streams.Write(path, "12")
+			w.Streams.Write(path, "34")
+			acks = append(acks, w.AckAt(path, 2))
 		}
-		wakeEvents(w)
-		c := w.claim("s", "worker")
-		w.streams.Fail(func(operation, _ string) error {
+		subscriptiontest.WakeEvents(w)
+		c := w.MustClaim("s", "worker")
+		w.Streams.Fail(func(operation, _ string) error {
 			if operation == "check" {
 				time.Sleep(time.Millisecond)
 			}
 			return nil
 		})
-		_, err := w.Ack(w.t.Context(), "s", report(c, false, append(acks[1:], w.ack("jobs/0", 1))...))
-		w.wantErr(err, wake.ErrInvalidOffset)
-		w.wantErr(err, stream.ErrOffset)
+		_, err := w.Ack(w.T.Context(), "s", subscriptiontest.ReportOf(c, false, append(acks[1:], w.AckAt("jobs/0", 1))...))
+		w.WantErr(err, wake.ErrInvalidOffset)
+		w.WantErr(err, stream.ErrOffset)
 		began := time.Now()
-		_, err = w.Ack(w.t.Context(), "s", report(c, false, acks...))
-		w.check(err)
+		_, err = w.Ack(w.T.Context(), "s", subscriptiontest.ReportOf(c, false, acks...))
+		w.Check(err)
 		if trips := time.Since(began) / time.Millisecond; trips != 1 {
 			t.Errorf("%d round trips", trips)
 		}

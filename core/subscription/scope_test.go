@@ -8,16 +8,17 @@ import (
 	"testing"
 
 	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
 )
 
 func TestATenantLeavesRoomForOthers(t *testing.T) {
-	inWorld(t, func(w *world) {
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		w.Close()
-		w.limits = subscription.Limits{Subscriptions: 16}
-		w.start()
+		w.Limits = subscription.Limits{Subscriptions: 16}
+		w.Start()
 		create := func(id, scope string) error {
-			_, _, err := w.Create(context.Background(), id, base, wake.Config{Type: wake.PullWake, Pattern: "a", WakeStream: "w"}, scope)
+			_, _, err := w.Create(context.Background(), id, subscriptiontest.BaseURL, wake.Config{Type: wake.PullWake, Pattern: "a", WakeStream: "w"}, scope)
 			return err
 		}
 		fill := func(prefix, scope string) (made int, err error) {
@@ -48,9 +49,9 @@ func TestATenantLeavesRoomForOthers(t *testing.T) {
 }
 
 func TestListSelectsByScopeAndPrefix(t *testing.T) {
-	inWorld(t, func(w *world) {
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
 		for _, id := range []string{"a-1", "a-2", "a-3", "b", "b-1"} {
-			w.webhook(id, "events/*")
+			w.Webhook(id, "events/*")
 		}
 		for _, c := range []struct {
 			query subscription.Query

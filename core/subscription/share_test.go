@@ -1,24 +1,23 @@
 package subscription_test
 
 import (
-	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
 )
 
 // hanging makes webhooks to endpoints that take requests and never answer, and wakes
 // them all.
-func (w *world) hanging(count int, url func(i int) string) {
-	w.t.Helper()
+func hanging(w *subscriptiontest.World, count int, url func(i int) string) {
+	w.T.Helper()
 	for i := range count {
-		w.create(fmt.Sprint("hanging-", i), webhookTo(url(i), "noise/*"))
+		w.MustCreate(fmt.Sprint("hanging-", i), webhookTo(url(i), "noise/*"))
 	}
-	w.streams.Write("noise/a", "1")
+	w.Streams.Write("noise/a", "1")
 	synctest.Wait()
 }
 
@@ -35,21 +34,21 @@ func TestEndpointsThatHangDelayNobodyElse(t *testing.T) {
 	} {
 		for _, count := range []int{64, 130} {
 			t.Run(fmt.Sprint(name, " ", count), func(t *testing.T) {
-				inWorld(t, func(w *world) {
-					w.streams.Create("wake/pool")
-					w.hanging(count, url)
-					w.webhook("hook", "events/*")
-					w.pull("pull", "events/*")
+				subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+					w.Streams.Create("wake/pool")
+					hanging(w, count, url)
+					w.Webhook("hook", "events/*")
+					w.Pull("pull", "events/*")
 					for range 3 { // the first time, and while the others try again
 						begin := time.Now()
-						events := wakeEvents(w)
-						w.streams.Write("events/a", "1")
-						if n := wakeEvents(w); n != events+1 {
+						events := subscriptiontest.WakeEvents(w)
+						w.Streams.Write("events/a", "1")
+						if n := subscriptiontest.WakeEvents(w); n != events+1 {
 							t.Errorf("%d wake events, had %d", n, events)
 						}
-						w.answer("hook")
-						c := w.claim("pull", "worker")
-						w.finish("pull", c)
+						answer(w, "hook")
+						c := w.MustClaim("pull", "worker")
+						w.Finish("pull", c)
 						if took := time.Since(begin); took != 0 {
 							t.Errorf("it took %v", took)
 						}
@@ -62,25 +61,14 @@ func TestEndpointsThatHangDelayNobodyElse(t *testing.T) {
 }
 
 // answer answers the delivery of a subscription, and leaves others waiting.
-func (w *world) answer(id string) {
-	w.t.Helper()
-	for _, d := range w.waiting() {
+func answer(w *subscriptiontest.World, id string) {
+	w.T.Helper()
+	for _, d := range waiting(w) {
 		if d.SubscriptionID == id {
 			d.Answer(true, nil)
 			synctest.Wait()
 			return
 		}
 	}
-	w.t.Fatalf("no delivery of %s is under way", id)
-}
-
-// finish acknowledges all that a claim shows.
-func (w *world) finish(id string, c subscription.Claim) {
-	w.t.Helper()
-	var acks []subscription.Ack
-	for _, s := range c.Streams {
-		acks = append(acks, subscription.Ack{Stream: s.Path, Offset: s.Tail})
-	}
-	_, err := w.Ack(context.Background(), id, report(c, true, acks...))
-	w.check(err)
+	w.T.Fatalf("no delivery of %s is under way", id)
 }

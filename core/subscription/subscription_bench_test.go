@@ -68,7 +68,7 @@ func BenchmarkList(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			r := report(claim, false)
+			r := subscriptiontest.ReportOf(claim, false)
 			r.List = true
 			var asking time.Duration
 			for b.Loop() {
@@ -110,7 +110,7 @@ func round(b *testing.B, m *subscription.Manager) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	_, err = m.Ack(context.Background(), "s", report(claim, true, subscription.Ack{
+	_, err = m.Ack(context.Background(), "s", subscriptiontest.ReportOf(claim, true, subscription.Ack{
 		Stream: "events/0", Offset: claim.Streams[0].Tail,
 	}))
 	if err != nil {

@@ -51,7 +51,7 @@ func newTrio(t *testing.T) *trio {
 	metadata := subscriptiontest.NewMetadata()
 	for i := range c.seats {
 		s := &seat{Metadata: metadata, leads: i == 2}
-		m, err := subscription.Open(s, c.streams, subscription.Options{Sender: c.endpoint, Feed: c.streams.Feed(), Log: testLog(t), HandOver: c.handOver})
+		m, err := subscription.Open(s, c.streams, subscription.Options{Sender: c.endpoint, Feed: c.streams.Feed(), Log: subscriptiontest.Logger(t), HandOver: c.handOver})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,7 +91,7 @@ func (c *trio) deliver(t *testing.T, generation uint64) {
 func TestWhoIsAskedMayNotLeadEither(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTrio(t)
-		if _, _, err := c.seats[0].Create(t.Context(), "s", base, wake.Config{
+		if _, _, err := c.seats[0].Create(t.Context(), "s", subscriptiontest.BaseURL, wake.Config{
 			Type: wake.Webhook, Pattern: "events/*", WebhookURL: "https://worker.example/hook", LeaseTTL: 10_000,
 		}); err != nil {
 			t.Fatal(err)
@@ -109,12 +109,12 @@ func TestWhoIsAskedMayNotLeadEither(t *testing.T) {
 }
 
 // changeElsewhere has another node serve a request, and stop before it has told the driver.
-func (w *world) changeElsewhere(request func(*subscription.Manager) error) {
-	w.t.Helper()
-	other, err := subscription.Open(follower{w.metadata}, w.streams, subscription.Options{Sender: w.endpoint, Feed: w.feed})
-	w.check(err)
+func changeElsewhere(w *subscriptiontest.World, request func(*subscription.Manager) error) {
+	w.T.Helper()
+	other, err := subscription.Open(follower{w.Metadata}, w.Streams, subscription.Options{Sender: w.Endpoint, Feed: w.Feed})
+	w.Check(err)
 	defer other.Close()
-	w.check(request(other))
+	w.Check(request(other))
 }
 
 // follower is the metadata of a node that leads nothing.
@@ -123,41 +123,41 @@ type follower struct{ subscription.Metadata }
 func (follower) Term(string) uint64 { return 0 }
 
 func TestChangesThatAreNeverHandedOverAreFound(t *testing.T) {
-	add := func(w *world) {
-		w.changeElsewhere(func(m *subscription.Manager) error { return m.AddStreams(w.t.Context(), "s", []string{"added"}) })
+	add := func(w *subscriptiontest.World) {
+		changeElsewhere(w, func(m *subscription.Manager) error { return m.AddStreams(w.T.Context(), "s", []string{"added"}) })
 	}
-	for name, change := range map[string]func(*world){
-		"creation": func(w *world) {
-			w.changeElsewhere(func(m *subscription.Manager) error {
-				_, _, err := m.Create(w.t.Context(), "s", base, wake.Config{Type: wake.PullWake, Pattern: "added", WakeStream: "wake/pool"})
+	for name, change := range map[string]func(*subscriptiontest.World){
+		"creation": func(w *subscriptiontest.World) {
+			changeElsewhere(w, func(m *subscription.Manager) error {
+				_, _, err := m.Create(w.T.Context(), "s", subscriptiontest.BaseURL, wake.Config{Type: wake.PullWake, Pattern: "added", WakeStream: "wake/pool"})
 				return err
 			})
 		},
-		"stream": func(w *world) {
-			w.pull("s", "events/*")
+		"stream": func(w *subscriptiontest.World) {
+			w.Pull("s", "events/*")
 			add(w)
 		},
-		"stream during a wake": func(w *world) {
-			w.pull("s", "events/*")
-			w.streams.Write("events/a", "1")
+		"stream during a wake": func(w *subscriptiontest.World) {
+			w.Pull("s", "events/*")
+			w.Streams.Write("events/a", "1")
 			synctest.Wait()
 			add(w)
-			w.changeElsewhere(func(m *subscription.Manager) error {
-				c, err := m.Claim(w.t.Context(), "s", "worker", subscription.Terms{})
-				w.check(err)
-				_, err = m.Ack(w.t.Context(), "s", report(c, true, w.ack("events/a", 1)))
+			changeElsewhere(w, func(m *subscription.Manager) error {
+				c, err := m.Claim(w.T.Context(), "s", "worker", subscription.Terms{})
+				w.Check(err)
+				_, err = m.Ack(w.T.Context(), "s", subscriptiontest.ReportOf(c, true, w.AckAt("events/a", 1)))
 				return err
 			})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
-				w.streams.Create("wake/pool")
+			subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+				w.Streams.Create("wake/pool")
 				change(w)
-				before := wakeEvents(w)
-				w.streams.Write("added", "1")
-				if time.Sleep(time.Minute); wakeEvents(w) == before {
-					w.t.Error("no worker is woken")
+				before := subscriptiontest.WakeEvents(w)
+				w.Streams.Write("added", "1")
+				if time.Sleep(time.Minute); subscriptiontest.WakeEvents(w) == before {
+					w.T.Error("no worker is woken")
 				}
 			})
 		})
@@ -165,9 +165,9 @@ func TestChangesThatAreNeverHandedOverAreFound(t *testing.T) {
 }
 
 func TestADeletionThatIsNeverHandedOverIsFound(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.pool("s", "events/*")
-		w.changeElsewhere(func(m *subscription.Manager) error { return m.Delete(t.Context(), "s") })
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Pool("s", "events/*")
+		changeElsewhere(w, func(m *subscription.Manager) error { return m.Delete(t.Context(), "s") })
 		time.Sleep(time.Minute)
 		if synctest.Wait(); w.Stats().Driven != 0 {
 			t.Errorf("%d subscriptions are driven", w.Stats().Driven)
@@ -176,17 +176,17 @@ func TestADeletionThatIsNeverHandedOverIsFound(t *testing.T) {
 }
 
 func TestASuccessorThatIsNeverHandedOverHasAllItsStreamsChecked(t *testing.T) {
-	inWorld(t, func(w *world) {
-		w.pool("s", "", "old")
-		w.changeElsewhere(func(m *subscription.Manager) error {
-			w.check(m.Delete(w.t.Context(), "s"))
-			_, _, err := m.Create(w.t.Context(), "s", base, wake.Config{Type: wake.PullWake, Streams: []string{"new"}, WakeStream: "wake/pool"})
+	subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+		w.Pool("s", "", "old")
+		changeElsewhere(w, func(m *subscription.Manager) error {
+			w.Check(m.Delete(w.T.Context(), "s"))
+			_, _, err := m.Create(w.T.Context(), "s", subscriptiontest.BaseURL, wake.Config{Type: wake.PullWake, Streams: []string{"new"}, WakeStream: "wake/pool"})
 			return err
 		})
-		w.streams.Write("new", "1") // nobody follows it yet
-		w.streams.Write("old", "1") // the driver finds the successor
-		if time.Sleep(time.Minute); wakeEvents(w) == 0 {
-			w.t.Error("no worker is woken")
+		w.Streams.Write("new", "1") // nobody follows it yet
+		w.Streams.Write("old", "1") // the driver finds the successor
+		if time.Sleep(time.Minute); subscriptiontest.WakeEvents(w) == 0 {
+			w.T.Error("no worker is woken")
 		}
 	})
 }

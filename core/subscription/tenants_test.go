@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"ursula/core/subscription"
+	"ursula/core/subscription/subscriptiontest"
 	"ursula/core/subscription/wake"
 )
 
-func (w *world) createAs(tenant, id string, config wake.Config) {
-	w.t.Helper()
-	_, _, err := w.Create(w.t.Context(), tenant+":"+id, base, config, tenant+":*")
-	w.check(err)
+func createAs(w *subscriptiontest.World, tenant, id string, config wake.Config) {
+	w.T.Helper()
+	_, _, err := w.Create(w.T.Context(), tenant+":"+id, subscriptiontest.BaseURL, config, tenant+":*")
+	w.Check(err)
 	synctest.Wait()
 }
 
@@ -37,42 +38,42 @@ func TestATenantLeavesSlotsForOthers(t *testing.T) {
 		"slow subscriptions": {config: func(int) wake.Config { return pullTo("a/wakes/all", "a/*") }, streams: 1, hangs: "tail"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inWorld(t, func(w *world) {
-				w.limits = subscription.Limits{Deliveries: 4}
-				w.restart(0)
-				w.streams.Create("wake/pool")
+			subscriptiontest.InWorld(t, func(w *subscriptiontest.World) {
+				w.Limits = subscription.Limits{Deliveries: 4}
+				w.Restart(0)
+				w.Streams.Create("wake/pool")
 				for i := range c.streams {
-					w.streams.Create(fmt.Sprint("a/", i))
+					w.Streams.Create(fmt.Sprint("a/", i))
 				}
 				for i := range 9 {
-					w.createAs("a", fmt.Sprint(i), c.config(i))
+					createAs(w, "a", fmt.Sprint(i), c.config(i))
 				}
-				w.createAs("b", "hook", webhookTo(shared, "b/*"))
-				w.createAs("b", "pull", pullTo("wake/pool", "b/*"))
+				createAs(w, "b", "hook", webhookTo(shared, "b/*"))
+				createAs(w, "b", "pull", pullTo("wake/pool", "b/*"))
 				end := make(chan struct{})
 				defer close(end)
-				w.streams.Fail(func(operation, path string) error {
+				w.Streams.Fail(func(operation, path string) error {
 					if operation == c.hangs && strings.HasPrefix(path, "a/") {
 						<-end
 					}
 					return nil
 				})
-				w.streams.Write("a/0", "x")
+				w.Streams.Write("a/0", "x")
 				for round := range 3 { // the first time, and while the others are retried
 					synctest.Wait()
-					w.streams.Write("b/1", "x")
-					if n := wakeEvents(w); n != round+1 {
+					w.Streams.Write("b/1", "x")
+					if n := subscriptiontest.WakeEvents(w); n != round+1 {
 						t.Fatalf("%d wake events in round %d", n, round)
 					}
-					w.finish("b:pull", w.claim("b:pull", "worker"))
-					for _, d := range w.waiting() {
+					w.Finish("b:pull", w.MustClaim("b:pull", "worker"))
+					for _, d := range waiting(w) {
 						if d.SubscriptionID == "b:hook" {
 							d.Answer(false, errEndpoint)
 						}
 					}
-					w.wantFailing("b:hook")
+					wantFailing(w, "b:hook")
 					time.Sleep(2 * time.Second)
-					w.answer("b:hook")
+					answer(w, "b:hook")
 					time.Sleep(95 * time.Second)
 				}
 			})
@@ -80,9 +81,9 @@ func TestATenantLeavesSlotsForOthers(t *testing.T) {
 	}
 }
 
-func (w *world) wantFailing(id string) {
-	w.t.Helper()
-	if !w.describe(id).Failing() {
-		w.t.Fatalf("%s has had no delivery", id)
+func wantFailing(w *subscriptiontest.World, id string) {
+	w.T.Helper()
+	if !w.MustDescribe(id).Failing() {
+		w.T.Fatalf("%s has had no delivery", id)
 	}
 }
