@@ -15,6 +15,7 @@ import (
 	"ursula/core/replication/group"
 	"ursula/core/replication/group/grouptest"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/storage/raftsnap"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
@@ -25,8 +26,8 @@ import (
 func TestCompactWhileProposing(t *testing.T) {
 	const writers, each = 4, 150
 	fs := faultfs.New()
-	d := openDisk(t, fs)
-	e := open(t, d.options(&grouptest.Recorder{}))
+	d := enginetest.OpenDisk(t, fs)
+	e := enginetest.Open(t, d.Options(&grouptest.Recorder{}))
 	ctx, stop := context.WithCancel(t.Context())
 	var compactor, appenders sync.WaitGroup
 	compactor.Go(func() {
@@ -42,28 +43,28 @@ func TestCompactWhileProposing(t *testing.T) {
 	}
 	for w := range writers {
 		name := stream.Name(fmt.Sprintf("v1/%d", w))
-		propose(t, e, stream.Command{Op: stream.OpCreate, Name: name, Expiry: stream.Forever()})
+		enginetest.Propose(t, e, stream.Command{Op: stream.OpCreate, Name: name, Expiry: stream.Forever()})
 		appenders.Go(func() {
 			for i := range each {
-				propose(t, e, *appended(name, fmt.Sprintf("%d;", i)))
+				enginetest.Propose(t, e, *enginetest.Appended(name, fmt.Sprintf("%d;", i)))
 			}
 		})
 	}
 	appenders.Wait()
 	stop()
 	compactor.Wait()
-	closeEngine(t, e)
-	d.close(t)
+	enginetest.CloseEngine(t, e)
+	d.Close(t)
 
-	d = openDisk(t, fs)
-	e = open(t, d.options(&grouptest.Recorder{}))
+	d = enginetest.OpenDisk(t, fs)
+	e = enginetest.Open(t, d.Options(&grouptest.Recorder{}))
 	for w := range writers {
 		if got := grouptest.Content(t, e, stream.Name(fmt.Sprintf("v1/%d", w))); got != want {
 			t.Errorf("writer %d: content is %q", w, got)
 		}
 	}
-	closeEngine(t, e)
-	d.close(t)
+	enginetest.CloseEngine(t, e)
+	d.Close(t)
 }
 
 // A damaged snapshot stops the start with its file, in its header and in its
@@ -71,58 +72,45 @@ func TestCompactWhileProposing(t *testing.T) {
 func TestADamagedSnapshotStopsTheStart(t *testing.T) {
 	for _, at := range []int64{3, 40, -12} {
 		fs := faultfs.New()
-		d := openDisk(t, fs)
-		e := open(t, d.options(&grouptest.Recorder{}))
+		d := enginetest.OpenDisk(t, fs)
+		e := enginetest.Open(t, d.Options(&grouptest.Recorder{}))
 		for i := range 2 {
 			name := stream.Name(fmt.Sprintf("v1/%d", i))
-			propose(t, e, stream.Command{Op: stream.OpCreate, Name: name, Expiry: stream.Forever()})
+			enginetest.Propose(t, e, stream.Command{Op: stream.OpCreate, Name: name, Expiry: stream.Forever()})
 			if err := e.Compact(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		closeEngine(t, e)
-		d.close(t)
-		newest, size := newestSnapshot(t, fs)
+		enginetest.CloseEngine(t, e)
+		d.Close(t)
+		newest, size := enginetest.NewestSnapshot(t, fs)
 		if at < 0 {
 			at += size
 		}
 		if err := fs.FlipBit(newest, at, 1); err != nil {
 			t.Fatal(err)
 		}
-		d = openDisk(t, fs)
-		o := defaults(t)
-		with := d.options(&grouptest.Recorder{})
+		d = enginetest.OpenDisk(t, fs)
+		o := enginetest.Defaults(t)
+		with := d.Options(&grouptest.Recorder{})
 		o.Logs, o.Stable, o.Snapshots, o.Observer = with.Logs, with.Stable, with.Snapshots, with.Observer
 		_, err := raftgroup.Open(o)
 		var corruption *raftsnap.CorruptionError
 		if !errors.As(err, &corruption) || corruption.File != newest {
 			t.Errorf("damage at %d: %v", at, err)
 		}
-		d.close(t)
+		d.Close(t)
 	}
-}
-
-func newestSnapshot(t *testing.T, fs *faultfs.FS) (name string, size int64) {
-	t.Helper()
-	names, err := fs.List("snapshots")
-	if err != nil || len(names) != 1 {
-		t.Fatalf("snapshots: %v, %v", names, err)
-	}
-	name = "snapshots/" + names[0]
-	if size, err = fs.Stat(name); err != nil {
-		t.Fatal(err)
-	}
-	return name, size
 }
 
 // An entry that this build cannot read ends the group: the node is told once,
 // nothing after it is applied, and no snapshot hides it.
 func TestAnEntryThatCannotBeRead(t *testing.T) {
 	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
-	e := open(t, raftgroup.Options{Logs: store, Stable: store, Snapshots: snapshots, Observer: &grouptest.Recorder{}})
-	propose(t, e, stream.Command{Op: stream.OpCreate, Name: "v1/a", Expiry: stream.Forever()})
+	e := enginetest.Open(t, raftgroup.Options{Logs: store, Stable: store, Snapshots: snapshots, Observer: &grouptest.Recorder{}})
+	enginetest.Propose(t, e, stream.Command{Op: stream.OpCreate, Name: "v1/a", Expiry: stream.Forever()})
 	term := e.Term()
-	closeEngine(t, e)
+	enginetest.CloseEngine(t, e)
 	last, err := store.LastIndex()
 	if err != nil {
 		t.Fatal(err)
@@ -131,7 +119,7 @@ func TestAnEntryThatCannotBeRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	var fatal []error
-	o := defaults(t)
+	o := enginetest.Defaults(t)
 	o.Logs, o.Stable, o.Snapshots, o.Observer = store, store, snapshots, &grouptest.Recorder{}
 	o.OnFatal = func(err error) { fatal = append(fatal, err) }
 	e, err = raftgroup.Open(o)
@@ -141,7 +129,7 @@ func TestAnEntryThatCannotBeRead(t *testing.T) {
 	if err := e.Confirm(t.Context()); !errors.Is(err, group.ErrShutdown) || e.Leads() {
 		t.Fatalf("it leads with a stale state: %v", err)
 	}
-	if _, err := e.Propose(t.Context(), appended("v1/a", "x")); !errors.Is(err, group.ErrShutdown) {
+	if _, err := e.Propose(t.Context(), enginetest.Appended("v1/a", "x")); !errors.Is(err, group.ErrShutdown) {
 		t.Errorf("Propose afterwards: %v", err)
 	}
 	e.Replica().View(func(m *stream.Machine) {
@@ -152,7 +140,7 @@ func TestAnEntryThatCannotBeRead(t *testing.T) {
 	if err := e.Compact(t.Context()); err == nil || !strings.Contains(err.Error(), "index") {
 		t.Errorf("Compact afterwards: %v", err)
 	}
-	closeEngine(t, e)
+	enginetest.CloseEngine(t, e)
 	if len(fatal) != 1 || !errors.Is(fatal[0], formats.ErrNewer) {
 		t.Errorf("OnFatal was told %v", fatal)
 	}
@@ -164,16 +152,16 @@ func TestCloseWhileProposing(t *testing.T) {
 	for range 50 {
 		synctest.Test(t, func(t *testing.T) {
 			store := raft.NewInmemStore()
-			e := open(t, raftgroup.Options{
+			e := enginetest.Open(t, raftgroup.Options{
 				Logs: store, Stable: store, Snapshots: raft.NewInmemSnapshotStore(), Observer: &grouptest.Recorder{},
 			})
-			propose(t, e, stream.Command{Op: stream.OpCreate, Name: "v1/a", Expiry: stream.Forever()})
+			enginetest.Propose(t, e, stream.Command{Op: stream.OpCreate, Name: "v1/a", Expiry: stream.Forever()})
 			acknowledged := make(chan int)
 			for range 8 {
 				go func() {
 					n := 0
 					for {
-						r, err := e.Propose(t.Context(), appended("v1/a", "x"))
+						r, err := e.Propose(t.Context(), enginetest.Appended("v1/a", "x"))
 						if err != nil {
 							break
 						}
@@ -185,9 +173,9 @@ func TestCloseWhileProposing(t *testing.T) {
 				}()
 			}
 			for range 20 {
-				propose(t, e, *appended("v1/a", "x"))
+				enginetest.Propose(t, e, *enginetest.Appended("v1/a", "x"))
 			}
-			closeEngine(t, e)
+			enginetest.CloseEngine(t, e)
 			total := 20
 			for range 8 {
 				total += <-acknowledged
@@ -195,7 +183,7 @@ func TestCloseWhileProposing(t *testing.T) {
 			if got := grouptest.Content(t, e, "v1/a"); len(got) != total {
 				t.Errorf("%d acknowledged, %d there", total, len(got))
 			}
-			closeEngine(t, e)
+			enginetest.CloseEngine(t, e)
 		})
 	}
 }
@@ -210,12 +198,12 @@ func TestReserve(t *testing.T) {
 		}
 		return nil
 	}
-	e := open(t, o)
-	propose(t, e, stream.Command{Op: stream.OpCreate, Name: "v1/a", Expiry: stream.Forever()})
+	e := enginetest.Open(t, o)
+	enginetest.Propose(t, e, stream.Command{Op: stream.OpCreate, Name: "v1/a", Expiry: stream.Forever()})
 	full = true
-	if _, err := e.Propose(t.Context(), appended("v1/a", "x")); !errors.Is(err, group.ErrNoSpace) {
+	if _, err := e.Propose(t.Context(), enginetest.Appended("v1/a", "x")); !errors.Is(err, group.ErrNoSpace) {
 		t.Errorf("append without space: %v", err)
 	}
-	propose(t, e, stream.Command{Op: stream.OpDelete, Name: "v1/a"})
-	closeEngine(t, e)
+	enginetest.Propose(t, e, stream.Command{Op: stream.OpDelete, Name: "v1/a"})
+	enginetest.CloseEngine(t, e)
 }

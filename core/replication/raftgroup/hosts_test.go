@@ -14,6 +14,7 @@ import (
 
 	"ursula/core/replication/group/grouptest"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/replication/raftgroup/rafttest"
 	"ursula/core/replication/raftnode"
 	"ursula/core/storage/journal"
@@ -117,7 +118,7 @@ func (n *host) open(group uint32, child *stream.Child) *raftgroup.Engine {
 		return nil
 	}
 	log := n.logs.Log(group)
-	o := defaults(n.all.t)
+	o := enginetest.Defaults(n.all.t)
 	o.Group, o.NodeID, o.TrailingLogs = group, n.id, 8
 	o.Logs, o.Stable, o.Snapshots, o.Observer = log, log, raftgroup.NewSnapshots(snaps), &grouptest.Recorder{}
 	o.Timers, o.Transport, o.Verify = raftgroup.TimersFor(1), n.all.net.Transport(n.id, group), n.all.verify(n.id, group)
@@ -189,7 +190,7 @@ func (n *host) close() {
 	n.groups = nil
 	n.mu.Unlock()
 	for _, e := range groups {
-		closeEngine(n.all.t, e)
+		enginetest.CloseEngine(n.all.t, e)
 	}
 	n.opening.Wait()
 	if err := n.logs.Close(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"ursula/core/base/feature"
 	"ursula/core/replication/group"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/storage/index"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
@@ -22,27 +23,27 @@ import (
 // The repair fails at an entry from when the node was the only member.
 func TestAFormerOnlyMemberWaitsForItsPeersToRepairItsIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "a")
+		c := enginetest.NewCluster(t, "a")
 		defer time.Sleep(time.Minute)
-		defer c.close()
-		c.create()
-		propose(t, c.node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
-		propose(t, c.node("a"), stream.Command{Op: stream.OpCreate, Name: "v1/idle", Expiry: stream.Forever()})
-		damageAt := c.node("a").Applied()
-		propose(t, c.node("a"), *appended("v1/a", "1"))
-		c.admit("b")
-		c.admit("c")
+		defer c.Close()
+		c.Create()
+		enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
+		enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpCreate, Name: "v1/idle", Expiry: stream.Forever()})
+		damageAt := c.Node("a").Applied()
+		enginetest.Propose(t, c.Node("a"), *enginetest.Appended("v1/a", "1"))
+		c.Admit("b")
+		c.Admit("c")
 		time.Sleep(time.Second)
-		c.stop("a")
-		c.leader()
+		c.Stop("a")
+		c.Leader()
 
 		var answers atomic.Bool
-		c.nodes["a"].options.Repair.Peer = func(ctx context.Context, node string, from uint64) (io.ReadCloser, error) {
+		c.Nodes["a"].Options.Repair.Peer = func(ctx context.Context, node string, from uint64) (io.ReadCloser, error) {
 			if !answers.Load() {
 				return nil, errors.New("busy")
 			}
 			state := new(bytes.Buffer)
-			return io.NopCloser(state), c.node(node).WriteState(ctx, from, state)
+			return io.NopCloser(state), c.Node(node).WriteState(ctx, from, state)
 		}
 		a := restartWithDamage(t, c, "a", damageAt)
 		time.Sleep(time.Minute)
@@ -50,35 +51,35 @@ func TestAFormerOnlyMemberWaitsForItsPeersToRepairItsIndex(t *testing.T) {
 			t.Fatalf("damaged: %v; applied %d, want %d", a.Heal(), a.Applied(), damageAt)
 		}
 		answers.Store(true)
-		_, leader := c.leader()
-		propose(t, leader, *appended("v1/a", "2"))
-		c.agree("12")
+		_, leader := c.Leader()
+		enginetest.Propose(t, leader, *enginetest.Appended("v1/a", "2"))
+		c.Agree("12")
 	})
 }
 
 // The repair fails at an entry from when the node had a peer. A learner cannot help, since only a leader could promote it.
 func TestTheLastVoterReportsAFailedRepairDuringAReplay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "a")
+		c := enginetest.NewCluster(t, "a")
 		defer time.Sleep(time.Minute)
-		defer c.close()
-		c.create()
-		c.admit("b")
-		propose(t, c.node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
-		propose(t, c.node("a"), stream.Command{Op: stream.OpCreate, Name: "v1/idle", Expiry: stream.Forever()})
-		damageAt := c.node("a").Applied()
-		propose(t, c.node("a"), *appended("v1/a", "1"))
-		if err := c.node("a").Remove(t.Context(), "b"); err != nil {
+		defer c.Close()
+		c.Create()
+		c.Admit("b")
+		enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
+		enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpCreate, Name: "v1/idle", Expiry: stream.Forever()})
+		damageAt := c.Node("a").Applied()
+		enginetest.Propose(t, c.Node("a"), *enginetest.Appended("v1/a", "1"))
+		if err := c.Node("a").Remove(t.Context(), "b"); err != nil {
 			t.Fatal(err)
 		}
-		c.stop("b")
-		if err := c.node("a").AddLearner(t.Context(), "c"); err != nil {
+		c.Stop("b")
+		if err := c.Node("a").AddLearner(t.Context(), "c"); err != nil {
 			t.Fatal(err)
 		}
-		c.stop("a")
+		c.Stop("a")
 
 		var fatal atomic.Bool
-		c.nodes["a"].options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
+		c.Nodes["a"].Options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
 		a := restartWithDamage(t, c, "a", damageAt)
 		time.Sleep(time.Minute)
 		_ = a.Save(t.Context()) // retries the repair
@@ -91,41 +92,41 @@ func TestTheLastVoterReportsAFailedRepairDuringAReplay(t *testing.T) {
 // Raft changes the voters while a repair blocks the state machine.
 func TestAFailedRepairWaitsForAVoterThatWasPromotedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "a")
+		c := enginetest.NewCluster(t, "a")
 		defer time.Sleep(time.Minute)
-		defer c.close()
+		defer c.Close()
 		a, beginRepair := prepareRepair(t, c, raftgroup.Repair{
 			Checkpoint: func(context.Context, func([]byte) error) error { return failSlowly() },
 			Peer: func(ctx context.Context, node string, from uint64) (io.ReadCloser, error) {
 				state := new(bytes.Buffer)
-				return io.NopCloser(state), c.node(node).WriteState(ctx, from, state)
+				return io.NopCloser(state), c.Node(node).WriteState(ctx, from, state)
 			},
 		})
-		c.start("b")
+		c.Start("b")
 		if err := a.AddLearner(t.Context(), "b"); err != nil {
 			t.Fatal(err)
 		}
-		c.settle()
+		c.Settle()
 		if err := a.Promote(t.Context(), "b", func(context.Context) error { beginRepair(); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		_, b := c.leader("b")
-		propose(t, b, *appended("v1/a", "2"))
-		c.agree("12")
+		_, b := c.Leader("b")
+		enginetest.Propose(t, b, *enginetest.Appended("v1/a", "2"))
+		c.Agree("12")
 	})
 }
 
 func TestAFailedRepairIsReportedIfTheOtherVoterWasRemovedMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "a")
+		c := enginetest.NewCluster(t, "a")
 		defer time.Sleep(time.Minute)
-		defer c.close()
+		defer c.Close()
 		a, fatal := beginFailingRepair(t, c)
 		if err := a.Remove(t.Context(), "b"); err != nil {
 			t.Fatal(err)
 		}
-		c.stop("b")
+		c.Stop("b")
 		time.Sleep(time.Minute)
 		_ = a.Save(t.Context()) // a further chance to report
 		if !fatal.Load() {
@@ -136,15 +137,15 @@ func TestAFailedRepairIsReportedIfTheOtherVoterWasRemovedMeanwhile(t *testing.T)
 
 func TestAFailedRepairIsReportedIfTheOtherVoterIsRemovedLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, "a")
+		c := enginetest.NewCluster(t, "a")
 		defer time.Sleep(time.Minute)
-		defer c.close()
+		defer c.Close()
 		a, fatal := beginFailingRepair(t, c)
 		time.Sleep(time.Minute)
 		if !a.Heal() || fatal.Load() {
 			t.Fatalf("the node does not wait for the other voter: %+v", a.View())
 		}
-		_, b := c.leader("b")
+		_, b := c.Leader("b")
 		err := b.Remove(t.Context(), "b")
 		time.Sleep(time.Minute)
 		if !a.Heal() || !fatal.Load() {
@@ -154,32 +155,32 @@ func TestAFailedRepairIsReportedIfTheOtherVoterIsRemovedLater(t *testing.T) {
 }
 
 // beginFailingRepair adds the voter b, and returns while a tries in vain to copy its state. The flag is set if a gives up.
-func beginFailingRepair(t *testing.T, c *cluster) (*raftgroup.Engine, *atomic.Bool) {
+func beginFailingRepair(t *testing.T, c *enginetest.Cluster) (*raftgroup.Engine, *atomic.Bool) {
 	var fatal atomic.Bool
-	c.nodes["a"].options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
+	c.Nodes["a"].Options.OnFatal = func(err error) { fatal.Store(errors.Is(err, stream.ErrIndex)) }
 	a, beginRepair := prepareRepair(t, c, raftgroup.Repair{
 		Peer: func(context.Context, string, uint64) (io.ReadCloser, error) { return nil, failSlowly() },
 	})
-	c.admit("b")
+	c.Admit("b")
 	beginRepair()
 	return a, &fatal
 }
 
 // prepareRepair gives the only member, a, an index and the sources to repair it. begin appends "1", which finds the
 // index damaged, and returns during the repair.
-func prepareRepair(t *testing.T, c *cluster, sources raftgroup.Repair) (a *raftgroup.Engine, begin func()) {
-	c.create()
-	propose(t, c.node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
-	propose(t, c.node("a"), stream.Command{Op: stream.OpCreate, Name: "v1/idle", Expiry: stream.Forever()})
-	damageAt := c.node("a").Applied()
-	c.stop("a")
-	c.nodes["a"].options.Repair = sources
+func prepareRepair(t *testing.T, c *enginetest.Cluster, sources raftgroup.Repair) (a *raftgroup.Engine, begin func()) {
+	c.Create()
+	enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpUpgrade, FeatureVersion: uint64(feature.Index)})
+	enginetest.Propose(t, c.Node("a"), stream.Command{Op: stream.OpCreate, Name: "v1/idle", Expiry: stream.Forever()})
+	damageAt := c.Node("a").Applied()
+	c.Stop("a")
+	c.Nodes["a"].Options.Repair = sources
 	a = restartWithDamage(t, c, "a", damageAt)
-	c.leader()
+	c.Leader()
 	return a, func() {
 		done := make(chan error, 1)
 		go func() {
-			_, err := a.Propose(t.Context(), appended("v1/a", "1"))
+			_, err := a.Propose(t.Context(), enginetest.Appended("v1/a", "1"))
 			done <- err
 		}()
 		select {
@@ -196,19 +197,19 @@ func failSlowly() error {
 }
 
 // restartWithDamage restarts a node, and damages its index once it has applied the given entry.
-func restartWithDamage(t *testing.T, c *cluster, id string, at uint64) *raftgroup.Engine {
+func restartWithDamage(t *testing.T, c *enginetest.Cluster, id string, at uint64) *raftgroup.Engine {
 	tables := index.New(index.Options{FS: faultfs.New(), Dir: "index"})
 	t.Cleanup(tables.Close)
-	options, opened := &c.nodes[id].options, make(chan struct{})
+	options, opened := &c.Nodes[id].Options, make(chan struct{})
 	defer close(opened)
 	options.Cache = group.NewCache(&stream.Index{Tables: tables, Batch: 10}, 10)
 	options.Committed = func() {
 		<-opened
-		if e := c.node(id); e != nil && e.Applied() == at && !e.Heal() {
+		if e := c.Node(id); e != nil && e.Applied() == at && !e.Heal() {
 			damageIndex(t, e.Replica())
 		}
 	}
-	return c.restart(id)
+	return c.Restart(id)
 }
 
 func damageIndex(t *testing.T, r *group.Replica) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/replication/raftgroup/rafttest"
 	"ursula/core/storage/vfs"
 	"ursula/core/stream"
@@ -82,7 +83,7 @@ func (h *hosts) longest(name stream.Name) func() time.Duration {
 			default:
 			}
 			at := time.Now()
-			h.propose(*appended(name, "x"))
+			h.propose(*enginetest.Appended(name, "x"))
 			most = max(most, time.Since(at))
 		}
 	}()

@@ -13,6 +13,7 @@ import (
 
 	"ursula/core/replication/group/grouptest"
 	"ursula/core/replication/raftgroup"
+	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/storage/vfs/faultfs"
 	"ursula/core/stream"
 	"ursula/integration/scenario"
@@ -152,7 +153,7 @@ func TestAReleasedReplicaDoesNotBeginAgain(t *testing.T) {
 		h.leader(t.Context(), 1)
 		child := h.node("a").group(0).Replica().Child()
 		store := raft.NewInmemStore()
-		o := defaults(t)
+		o := enginetest.Defaults(t)
 		o.Bootstrap, o.Observer = nil, &grouptest.Recorder{}
 		o.Logs, o.Stable, o.Snapshots = store, store, raft.NewInmemSnapshotStore()
 		e, err := raftgroup.Open(o)
@@ -162,7 +163,7 @@ func TestAReleasedReplicaDoesNotBeginAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		closeEngine(t, e)
+		enginetest.CloseEngine(t, e)
 		o.Child = child
 		if e, err = raftgroup.Open(o); err != nil {
 			t.Fatal(err)
@@ -170,7 +171,7 @@ func TestAReleasedReplicaDoesNotBeginAgain(t *testing.T) {
 		if len(e.Voters()) > 0 || e.Applied() > 0 {
 			t.Errorf("it begins with %v, at index %d", e.Voters(), e.Applied())
 		}
-		closeEngine(t, e)
+		enginetest.CloseEngine(t, e)
 		h.close()
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ursula/core/replication/group/grouptest"
+	"ursula/core/replication/raftgroup/enginetest"
 	"ursula/core/stream"
 )
 
@@ -34,7 +35,7 @@ func (h *hosts) write() *writers {
 					return
 				case <-time.After(5 * time.Millisecond):
 				}
-				c := appended(name, fmt.Sprint(*n, ";"))
+				c := enginetest.Appended(name, fmt.Sprint(*n, ";"))
 				c.Producer = stream.Producer{ID: "p", Seq: uint64(*n)}
 				if r := h.propose(*c); r.Err != nil {
 					h.t.Errorf("%s: append %d: %v", name, *n, r.Err)
