@@ -51,7 +51,7 @@ func TestOnlyAClaimLetsALeaseOutlastItsToken(t *testing.T) {
 			t.Errorf("the claim has changed %+v to %+v", before, after)
 		}
 
-		first := subscriptiontest.Holder{h.World, h.Lease}
+		first := subscriptiontest.Holder{World: h.World, Lease: h.Lease}
 		h.Lease = fresh
 		keep(time.Hour)
 		if _, err := first.Try(subscription.Report{List: true}); !errors.Is(err, keys.ErrTokenExpired) {
