@@ -31,7 +31,7 @@ func TestCaching(t *testing.T) {
 		{"s?max_bytes=3&offset=" + offset(3), asked},
 		{"s?max_bytes=4&offset=" + offset(3), asked},
 		{"closed", keptShortly},
-		{"closed?offset=" + offset(0), keptShortly}, // of another stream
+		{"closed?offset=" + offset(0), keptShortly}, // another stream's offset
 		{"closed?offset=" + offsetOf(2, 1), kept},
 		{"closed?offset=" + offsetOf(2, 3), kept},
 		{"fork?max_bytes=1&offset=" + offset(3), asked},

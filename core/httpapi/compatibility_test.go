@@ -36,7 +36,7 @@ func TestEventsAsLines(t *testing.T) {
 }
 
 func TestAClientShortensItsLongPoll(t *testing.T) {
-	s := serve(t, nil) // whose own timeout no test sits out
+	s := serve(t, nil) // no test waits for this server's own timeout
 	s.create("s", "text/plain", "")
 	for value, status := range map[string]int{"0": http.StatusNoContent, "1": http.StatusNoContent, "soon": http.StatusBadRequest} {
 		s.expect(s.do("GET", "s?offset=now&live=long-poll&timeout_ms="+value, ""), status)

@@ -49,7 +49,7 @@ func TestSnapshots(t *testing.T) {
 	s.expect(s.do("PUT", below("snapshot", "docs/one", tail), "late", "Stream-Snapshot-Match", digest,
 		"Stream-Snapshot-Digest", snapshotDigest("application/octet-stream", []byte("late"))), http.StatusNoContent)
 	s.expect(s.do("GET", below("snapshot", "docs/one", tail), ""), http.StatusOK, "Stream-Up-To-Date", "true")
-	earlier := offsetOf(77, 3) // of a deleted stream
+	earlier := offsetOf(77, 3) // a deleted stream's offset
 	s.expect(s.do("GET", below("snapshot", "docs/one", earlier), ""), http.StatusNotFound)
 	s.expect(s.do("DELETE", below("snapshot", "docs/one", earlier), ""), http.StatusNotFound)
 	s.expect(s.do("POST", below("snapshot", "docs/one", tail), "x"), http.StatusMethodNotAllowed, "Allow", "GET, HEAD, PUT, DELETE, OPTIONS")

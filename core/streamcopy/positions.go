@@ -59,6 +59,7 @@ func (r *positionMap) pass(p point) {
 	if n > 1 && r.passed[n-2].noOverheadTo(p) {
 		n--
 	} else if n == maxPassed {
+		// Keep every other point, so that the rest still span the whole stream in bounded memory.
 		n /= 2
 		for i := range n {
 			r.passed[i] = r.passed[2*i]

@@ -113,7 +113,7 @@ func useIdentifiedStream(t *testing.T, node, edge *Node, bucket string) {
 	expect(success, "")(post("b", "p", 0))
 	expect(200, "b")(client.Poll(ctx, name, first.Next()))
 	expect(200, "")(client.Transact(ctx, bucket+"/k", []string{"s"}, []byte("c"), nil))
-	if bucket != "/v0-2" { // which ignores If-Match
+	if bucket != "/v0-2" { // release 0.2 ignores If-Match
 		expect(412, "")(post("x", "p", 1, wire.Field{Name: "If-Match", Value: first.Header.Get("ETag")}))
 	}
 	expect(success, "")(client.Create(ctx, bucket+"/fork", nil, wire.ForkOf(name, first.Next(), 0)...))

@@ -25,7 +25,7 @@ func rewritten(t testing.TB, server string) string {
 		ErrorLog: quiet,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
-			r.Out.Host = r.In.Host // of the URL in Location
+			r.Out.Host = r.In.Host // the host of the URL in Location
 			r.Out.URL.Path = strings.Replace(r.Out.URL.Path, builtIn, inBucket, 1)
 			r.Out.URL.RawPath = strings.Replace(r.Out.URL.RawPath, builtIn, inBucket, 1)
 			move(r.Out.Header, "Stream-Forked-From", builtIn, inBucket)

@@ -76,7 +76,7 @@ func settings() string {
 }
 
 func encode(document any) []byte {
-	text, _ := json.Marshal(document) // of maps, slices and strings
+	text, _ := json.Marshal(document) // maps, slices and strings always encode
 	return text
 }
 

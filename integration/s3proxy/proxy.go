@@ -50,7 +50,7 @@ func Start(t testing.TB, server *s3server.Server) *Proxy {
 	p.forward = &httputil.ReverseProxy{Transport: server.Client.Transport, ErrorLog: quiet,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(target)
-			r.Out.Host = r.In.Host // which the client has signed
+			r.Out.Host = r.In.Host // the client has signed the host
 		}}
 	ctx, release := context.WithCancel(context.Background())
 	front := httptest.NewUnstartedServer(p)

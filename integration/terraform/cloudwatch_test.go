@@ -91,7 +91,7 @@ type collector struct {
 			Stream    string `json:"log_stream_name"`
 		} `json:"awsemf/ursula"`
 	}
-	Metrics struct { // of agent.json
+	Metrics struct { // a section of agent.json
 		Namespace string
 		Collected struct {
 			Disk struct {

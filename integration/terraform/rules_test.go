@@ -69,7 +69,7 @@ func testRules(t *testing.T, state []resource) {
 		case "aws_lb_target_group":
 			groups[r.text("arn")] = strings.TrimPrefix(r.text("name"), "ursula")
 		case "aws_lb_listener_rule":
-			if strings.HasSuffix(r.Address, ".redirect") { // of port 80
+			if strings.HasSuffix(r.Address, ".redirect") { // the listener on port 80
 				continue
 			}
 			var l listenerRule

@@ -285,7 +285,7 @@ func TestTrackState(t *testing.T) {
 		if err := <-answered; err != nil {
 			t.Error(err)
 		}
-		<-idle // which it is a moment after the response
+		<-idle // the connection becomes idle a moment after the response
 	}
 	if s := limited.Stats(); s.Open != 1 || s.Evicted != 1 || s.Refused != 2 {
 		t.Errorf("%+v", s)

@@ -19,7 +19,7 @@ func TestBacklogOfALeader(t *testing.T) {
 	b.add(1, 1000)
 	b.add(2, 5000)
 	requireStored(t, b.stored(), 0, 1000)
-	b.beginCheckpoint() // which fails
+	b.beginCheckpoint() // this checkpoint fails
 	b.add(3, 9000)
 	b.beginCheckpoint()
 	b.add(4, 9001)

@@ -20,7 +20,7 @@ const turnKept = 15 * time.Second
 
 // keep holds a turn for take. It releases one that is not taken in time.
 func (k *keptTurns) keep(id raft.ServerID, release func()) {
-	if _, has := k.of.LoadOrStore(id, &release); has { // that of an earlier term
+	if _, has := k.of.LoadOrStore(id, &release); has { // an earlier term still has a turn
 		release()
 		return
 	}

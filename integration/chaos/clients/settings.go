@@ -61,7 +61,7 @@ func (s settingsVersion) patch(keepDays bool) []byte {
 	if s.keep > 0 {
 		settings["keep_bytes"] = s.keep
 	}
-	if keepDays { // which justifies no trim, because no test lasts a day
+	if keepDays { // this justifies no trim, because no test lasts a day
 		settings["keep_days"] = 1
 	}
 	return encode(settings)
