@@ -3,8 +3,8 @@ package transport
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
+	"ursula/core/base/buffer"
 	"ursula/core/base/quota"
 	"ursula/infra/rpc/transport/wire"
 )
@@ -12,8 +12,9 @@ import (
 // assembler reassembles fragmented messages. It allocates only for what has arrived, and allows maxInterleaved incomplete
 // messages. The zero value has no other limit.
 type assembler struct {
-	memory callMemory // shared with other connections
-	begun  map[uint64]*fragments
+	memory  callMemory // shared with other connections
+	begun   map[uint64]*fragments
+	buffers buffer.Pool // recycles the copies of full frames
 }
 
 // fragments is a partly received message.
@@ -41,19 +42,33 @@ func (a *assembler) add(h wire.Header, body []byte) (m Message, whole bool, err 
 		a.begun[h.ID] = f
 	}
 	if !f.dropped && f.memory.Take(len(body), f.size) {
-		f.parts = append(f.parts, bytes.Clone(body))
+		f.parts = append(f.parts, a.keep(body))
 	} else {
-		f.drop()
+		a.drop(f)
 	}
 	f.size += len(body)
 	if more {
 		return Message{}, false, nil
 	}
 	defer a.forget(h.ID)
-	return Message{Header: h, body: slices.Concat(f.parts...), owned: true, dropped: f.dropped}, true, nil
+	return Message{Header: h, body: bytes.Join(f.parts, nil), owned: true, dropped: f.dropped}, true, nil
 }
 
-func (f *fragments) drop() {
+// keep copies the body of a frame. A pooled buffer for a short one would exceed the counted memory.
+func (a *assembler) keep(body []byte) []byte {
+	if len(body) < wire.MaxBody {
+		return bytes.Clone(body)
+	}
+	return append(a.buffers.Get(len(body)), body...)
+}
+
+// drop releases the parts of a message.
+func (a *assembler) drop(f *fragments) {
+	for _, part := range f.parts {
+		if len(part) == wire.MaxBody {
+			a.buffers.Put(part)
+		}
+	}
 	if !f.dropped {
 		f.memory.Release(f.size)
 		f.parts, f.dropped = nil, true
@@ -63,7 +78,7 @@ func (f *fragments) drop() {
 // forget drops what has arrived of a message.
 func (a *assembler) forget(id uint64) {
 	if f := a.begun[id]; f != nil {
-		f.drop()
+		a.drop(f)
 		delete(a.begun, id)
 	}
 }

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"bytes"
 	"testing"
 
 	"ursula/core/base/quota"
@@ -32,5 +33,23 @@ func TestAMessageWithoutMemoryIsDroppedAndOthersGoOn(t *testing.T) {
 	a.close()
 	if !memory.Take(1, 0) || !memory.Take(4, 0) || memory.Take(1, 0) {
 		t.Error("the memory was not returned exactly")
+	}
+}
+
+func TestAMessageOutlivesTheBuffersOfItsFrames(t *testing.T) {
+	var a assembler
+	var messages []Message
+	for i := range byte(3) {
+		_, _, err := a.add(wire.Header{Flags: wire.More}, bytes.Repeat([]byte{i}, wire.MaxBody))
+		m, whole, last := a.add(wire.Header{}, nil)
+		if err != nil || last != nil || !whole {
+			t.Fatalf("message %d is incomplete: %v, %v", i, err, last)
+		}
+		messages = append(messages, m)
+	}
+	for i, m := range messages {
+		if !bytes.Equal(m.Own(), bytes.Repeat([]byte{byte(i)}, wire.MaxBody)) {
+			t.Errorf("a later message has overwritten message %d", i)
+		}
 	}
 }
