@@ -168,7 +168,7 @@ test: ## run the basic tests, which need only Go and Node: quick units, conforma
 .PHONY: test-rest
 test-rest: ## install further tools, and run all tests that `make test` leaves out
 	@MAKE=$(MAKE) integration/stages.sh 'build s3-server lint-tools' 'terraform-tools helm-tools node-modules python-modules' -- \
-	    'test-unit-slow test-race' test-modules test-production 'test-monitoring test-recovery test-dist lint-new' -- \
+	    'test-unit-slow test-race' test-modules test-production 'test-monitoring test-recovery test-dist lint-others' -- \
 	    test-e2e-rest 'test-server-race test-e2e-race' 'idle: test-sim-scenarios test-sim-seeds' 'idle: lint'
 
 .PHONY: test-long
@@ -275,9 +275,9 @@ test-kubernetes: build s3-server kubernetes-tools ## follow the manual on real k
 kubernetes-tools: helm-tools
 	@integration/kubernetes/install.sh bin/kubelets
 
-.PHONY: lint-new
-lint-new: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are new since 0.2
-	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-new.sh
+.PHONY: lint-others
+lint-others: terraform-tools python-modules $(SDK)/dist/index.js docs/examples/node_modules/.package-lock.json ## run shellcheck, tflint, ruff, mypy, eslint and tsc on the files that are not in Go
+	@$(TERRAFORM_TOOLS) PYTHONPATH=$(PYTHON_LINT_DIR):$(PYTHON_DIR) integration/lint-others.sh
 	cd $(SDK) && npm run --silent lint
 	cd docs/examples/agent && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
 	cd docs/examples/inbox && ../../../$(SDK)/node_modules/.bin/eslint --config ../../../$(SDK)/eslint.config.js .
