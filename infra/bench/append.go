@@ -17,9 +17,9 @@ const octets = "application/octet-stream"
 type Append struct {
 	Streams     int
 	Payload     int           // bytes of one append
-	ContentType string        // of the streams; "" for application/octet-stream
+	ContentType string        // the streams' media type; "" for application/octet-stream
 	Producer    bool          // send the headers of an idempotent producer
-	Connections int           // 0: one for each stream; fewer: a connection serves its streams in turn
+	Connections int           // 0: one per stream; with fewer, each serves its streams in turn
 	Pause       time.Duration // the mean of a writer's pauses between two appends
 	Rate        int           // appends per second of all writers, an open loop; 0: a closed loop
 }

@@ -74,7 +74,7 @@ type historyStreams struct {
 const (
 	historyCount = 8
 	historySize  = 3 << 20               // more than a server puts into one page
-	historyPause = 50 * time.Millisecond // of a reader between two reads
+	historyPause = 50 * time.Millisecond // a reader's pause between two reads
 )
 
 var errMismatch = errors.New("read other bytes than were written")

@@ -11,7 +11,7 @@ import (
 // The sequence number of a producer is counted up in place.
 type call struct {
 	requests  [][]byte
-	seqFields []digits // of the sequence number in each request; nil without producer headers
+	seqFields []digits // each request's sequence number; nil without producer headers
 	seq       uint64
 	payloads  *payloads // nil if the body never changes
 	trailer   int       // bytes of a request after its body

@@ -12,7 +12,7 @@ import (
 
 const (
 	internetSegment = 1460 // fills a packet of 1,500 B
-	trafficWarmup   = 10   // appends before those that count: connections acknowledge every packet at first
+	trafficWarmup   = 10   // uncounted appends: new connections acknowledge every packet
 )
 
 // ClientTraffic measures the traffic of one stream's writer and readers, over a number of appends. An append waits
@@ -24,7 +24,7 @@ func ClientTraffic(ctx context.Context, t Target, shape TokenShape, appends int)
 	}
 	ctx, cancel := context.WithTimeout(ctx, drainLimit)
 	defer cancel()
-	var conns [4]*conn // in the order of the exchanges below
+	var conns [4]*conn // one for each exchange below, in that order
 	for i := range conns {
 		to := t.nodes[i%len(t.nodes)]
 		to.maxSegment, to.browser = internetSegment, i == 2

@@ -12,7 +12,7 @@ import (
 // Datasync writes to a file and syncs each write, as a baseline for the cost of a durable append. The file is preallocated
 // and reused when it is full, like a journal segment.
 type Datasync struct {
-	Dir     string // on the disk that is measured
+	Dir     string // a directory on the disk to measure
 	Payload int    // bytes of one write
 }
 

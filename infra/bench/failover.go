@@ -18,15 +18,15 @@ import (
 //
 // Clients retry on a random node after a connection error, a timeout or a 5xx. A retried append keeps its sequence number, so it is stored once.
 type Failover struct {
-	Streams int           // each has a writer
+	Streams int           // number of streams, each with one writer
 	Payload int           // bytes of one append
-	Pause   time.Duration // of a writer between two appends; the load is Streams / Pause at most
-	Readers int           // of history
+	Pause   time.Duration // a writer's pause between appends; the load is at most Streams / Pause
+	Readers int           // number of readers of history
 	Kills   int
 	Kill    string        // shell command that kills a node; the node's id follows as its argument
 	Restart string        // shell command that starts it again
 	Settle  time.Duration // longest wait for the cluster after a restart
-	Admin   Target        // admin addresses, to kill the node that leads most; none: a node at random
+	Admin   Target        // admin addresses, to kill the node that leads most; none: a random node
 }
 
 // Name implements Workload.

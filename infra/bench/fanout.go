@@ -105,7 +105,7 @@ func (f Fanout) publish(ctx context.Context, t Target, run string, opts Options,
 // publisher sends messages, each when the last one has been answered.
 type publisher struct {
 	link link
-	out  []*outgoing // for each node
+	out  []*outgoing // one request for each node
 	rec  *recorder
 	seq  uint64
 }
@@ -217,7 +217,8 @@ func (s *subscriber) awaitControl() error {
 func (s *subscriber) line() ([]byte, error) {
 	line, err := s.lines.ReadSlice('\n')
 	if err == bufio.ErrBufferFull {
-		return line, nil // the rest of a long line comes as lines of its own, and begins with no field
+		// The rest of a long line comes as lines of its own, and begins with no field.
+		return line, nil
 	}
 	return bytes.TrimRight(line, "\r\n"), noEOF(err)
 }

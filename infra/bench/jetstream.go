@@ -17,7 +17,7 @@ import (
 const (
 	defaultJetStreams = 3 // the writers' subjects are spread over them
 
-	jetStreamAttempt = 2 * time.Second // for a request of its API, which has no answer during an election
+	jetStreamAttempt = 2 * time.Second // API timeout: requests get no answer during an election
 	jetStreamTimeout = 30 * time.Second
 )
 

@@ -19,8 +19,9 @@ import (
 type Many struct {
 	Streams     int
 	Payload     int // bytes of each stream
-	Connections int // that create them; 0: a few
-	Revisit     int // streams that then get two appends, one at a time: the first finds the stream idle, the second active
+	Connections int // connections that create the streams; 0: a few
+	// Revisit is how many streams then get two appends, one at a time: the first finds the stream idle, the second active.
+	Revisit int
 }
 
 // Name implements Workload.

@@ -44,7 +44,7 @@ type passes struct {
 	size   int
 	want   uint32
 	rec    *recorder
-	pages  int // of the last pass
+	pages  int // pages read in the last pass
 }
 
 // measure makes whole passes until the time is over, so that CPU per pass is exact.

@@ -13,7 +13,7 @@ import (
 type Polls struct {
 	Clients int
 	Payload int           // bytes of one append
-	Pause   time.Duration // between the requests and the append, so that all really wait
+	Pause   time.Duration // delay from the requests to the append, so that all really wait
 }
 
 // Name implements Workload.

@@ -44,7 +44,7 @@ func TestReadyWaitsForLeadersAndBalance(t *testing.T) {
 	for name, c := range map[string]struct {
 		wait  Ready
 		tells []string
-		leads float64 // of node 1 in the status that ends the wait
+		leads float64 // groups that node 1 leads in the status that ends the wait
 	}{
 		"a leader for each group": {Ready{}, []string{unformed, leaderless, lopsided, settled}, 2},
 		"equally many":            {Ready{Balanced: true}, []string{lopsided, lonely, settled}, 1},

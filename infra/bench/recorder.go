@@ -28,7 +28,7 @@ type recorder struct {
 type shard struct {
 	mu     sync.Mutex
 	hist   *hdrhistogram.Histogram
-	recent *hdrhistogram.Histogram // of the current interval
+	recent *hdrhistogram.Histogram // latencies of the current interval
 	errors map[string]int64
 }
 

@@ -13,7 +13,7 @@ import (
 type Soak struct {
 	Append
 	First     time.Duration
-	Dir       string // on the servers' disk, for the probe
+	Dir       string // the probe's directory, on the servers' disk
 	Followers int    // number of streams with a live reader; they must be JSON
 	Replay    Replay // runs only in the second window
 	// Watch runs during the second window, which ends when it returns, or else after Options.Duration.
@@ -83,7 +83,8 @@ func (r *soakRun) windows(ctx context.Context, opts Options, load *loop, work []
 		})
 	})
 	for id := range r.Followers {
-		s := id * r.Streams / r.Followers        // streams are written in order, so neighbors would get their messages in a burst
+		// Streams are written in order, so neighbors would get their messages in a burst.
+		s := id * r.Streams / r.Followers
 		worker, turn := s%len(work), s/len(work) // as in distribute
 		f := &follower{target: r.target, path: r.target.streamPath(r.name, s), id: id, rec: r.deliveries,
 			due: func(i int) time.Time { return load.schedule.due(worker, i*len(work[worker])+turn) }}

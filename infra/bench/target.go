@@ -14,11 +14,11 @@ import (
 
 // Target is what is loaded: one server, or the nodes of a cluster that act as one.
 type Target struct {
-	Name  string // how the report calls it
+	Name  string // name in reports
 	URL   string // roots under which streams are created, separated by commas
 	PIDs  []int  // processes whose CPU and memory are read; empty: unknown
 	nodes []host
-	path  string // of the root on every node, without a slash at its end
+	path  string // the root's path on every node, without a trailing slash
 }
 
 // only is the target with one of its nodes.

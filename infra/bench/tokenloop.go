@@ -19,7 +19,7 @@ import (
 type tokenLoop struct {
 	target  Target
 	nats    bool
-	name    string // of the run
+	name    string // the run's name
 	tokens  *payloads
 	batch   int
 	poller  *poller
@@ -35,8 +35,8 @@ type tokenStream struct {
 	checker tokenChecker
 	call    *call
 	writers []*tokenSocket
-	node    int             // of the last append
-	due     []time.Duration // of each append so far
+	node    int             // node that got the last append
+	due     []time.Duration // scheduled time of each append so far
 	next    time.Duration
 	acked   int
 }
@@ -310,7 +310,7 @@ func (h *dueStreams) Pop() any          { panic("the heap has a fixed size") }
 
 // tokenWindow records the appends that are due between two times.
 type tokenWindow struct {
-	from, to         time.Duration // by the loop's clock
+	from, to         time.Duration // times on the loop's clock
 	acks, deliveries *recorder
 	limit            time.Duration // 0 for none
 	spare            int           // deliveries that may still exceed the limit

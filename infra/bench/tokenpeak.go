@@ -15,7 +15,7 @@ import (
 type TokenPeak struct {
 	TokenShape
 	From   int // the first rate
-	Trials int // of each target in a round
+	Trials int // trials per target and round
 }
 
 const (
@@ -74,7 +74,7 @@ type peakSearch struct {
 	opts   Options
 	stairs staircase
 	loop   *tokenLoop
-	passed []Result // in this round
+	passed []Result // trials that passed in this round
 }
 
 func (s *peakSearch) trial(ctx context.Context) error {
@@ -113,7 +113,7 @@ type staircase struct {
 	step float64 // the last one; negative if it went down
 	run  int     // steps in that direction
 
-	logSum float64 // of the rates that steps have led to
+	logSum float64 // sum of the logarithms of the rates that steps have led to
 	steps  int
 }
 

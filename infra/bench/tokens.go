@@ -38,7 +38,7 @@ func (s TokenShape) parameters() []Parameter {
 
 // Figures of Tokens, for each append.
 const (
-	BytesBetween   = "bytes between servers" // with the headers of IP and TCP
+	BytesBetween   = "bytes between servers" // IP and TCP headers are included
 	PacketsBetween = "packets between servers"
 )
 

@@ -149,7 +149,8 @@ func TestTheSearchForThePeakEnds(t *testing.T) {
 
 func TestAWindowIsMissedWhenOverAHundredthOfItsDeliveriesAreLate(t *testing.T) {
 	w := newTokenWindow(0, 200, Options{Warmup: time.Second, Duration: time.Second}, peakLatency)
-	for _, due := range []time.Duration{0, time.Second, time.Second, 2 * time.Second} { // two are in the window
+	// Two of these times are in the window.
+	for _, due := range []time.Duration{0, time.Second, time.Second, 2 * time.Second} {
 		w.record(w.deliveries, due, due+peakLatency+1)
 		w.record(w.deliveries, due, due+peakLatency)
 		w.record(w.acks, due, time.Minute)

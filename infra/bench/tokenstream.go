@@ -98,7 +98,7 @@ func (c *tokenChecker) appends() int { return c.seen / c.batch }
 // unchunker decodes a chunked body as it arrives. The reader of net/http would need a goroutine.
 type unchunker struct {
 	left int    // bytes of the current chunk
-	line []byte // between two chunks
+	line []byte // partial line between two chunks
 }
 
 // decode returns the content of the next bytes, and overwrites them with it.
@@ -152,7 +152,7 @@ func countAcks(data []byte, nats bool) (acks int, rest []byte, err error) {
 // tokenClients are the connections of one stream's writer and reader.
 type tokenClients struct {
 	writer  link
-	call    *call // with a request for each of the writer's connections
+	call    *call // one request for each of the writer's connections
 	reader  *conn
 	chunked bool // the reader's response
 }

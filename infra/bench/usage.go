@@ -24,7 +24,7 @@ func (m machineCPU) since(before machineCPU) (idle, stolen float64) {
 // meter reads the usage of the server and of this process at two moments.
 type meter struct {
 	target    Target
-	server    []usage // of each process
+	server    []usage // first reading of each process
 	serverErr error
 	own       time.Duration
 	machine   machineCPU
@@ -74,12 +74,12 @@ func residentOf(all []usage) (rss int64) {
 // usageDelta is the difference between two readings of a meter.
 type usageDelta struct {
 	elapsed   time.Duration
-	server    time.Duration // of all processes
+	server    time.Duration // CPU time of all server processes
 	own       time.Duration
-	machine   [2]machineCPU // at both readings
+	machine   [2]machineCPU // the first and second readings
 	rssBefore int64
 	rssAfter  int64
-	processes []usage // each one's CPU between the readings, and its memory at the end
+	processes []usage // each process's CPU between the readings, and its final memory
 	err       error   // why the server's part is missing
 }
 

@@ -11,7 +11,7 @@ import (
 type Wake struct {
 	Stored  int           // bytes in the second stream
 	Payload int           // bytes of one append
-	Pause   time.Duration // between the long-poll and the append, so that it really waits
+	Pause   time.Duration // delay from the long-poll to the append, so that it really waits
 }
 
 // Name implements Workload.

@@ -50,7 +50,7 @@ func (c *conn) close() { _ = c.net.Close() }
 // head has the status and the relevant headers of a response.
 type head struct {
 	status  int
-	length  int64 // of the body; -1: until the connection closes
+	length  int64 // body size; -1: until the connection closes
 	chunked bool
 	closes  bool   // the server ends the connection after the body
 	next    string // Stream-Next-Offset
@@ -166,10 +166,10 @@ func trim(value []byte) []byte { return bytes.Trim(value, " \t") }
 
 // host has a node's address and the client's settings for it.
 type host struct {
-	address    string // with a port
+	address    string // host:port
 	tls        *tls.Config
 	token      string // "" for none
-	nats       bool   // it speaks the protocol of NATS, and gets no token
+	nats       bool   // the node speaks the protocol of NATS, and gets no token
 	jetStreams int    // number of streams to create in JetStream; 0 for the default
 	browser    bool   // SSE requests accept compression
 	maxSegment int    // bytes of a TCP segment; 0 for what the route allows

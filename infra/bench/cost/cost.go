@@ -16,7 +16,7 @@ import (
 // Prices are list prices in US dollars.
 type Prices struct {
 	Date  string  `json:"date"`
-	Hours float64 `json:"hours"` // of a month
+	Hours float64 `json:"hours"` // hours in a month
 
 	InstanceHour map[string]float64 `json:"instance_hour"`
 	DiskGBMonth  float64            `json:"disk_gb_month"`
@@ -30,12 +30,13 @@ type Prices struct {
 	BalancerHour     float64 `json:"load_balancer_hour"`
 	BalancerUnitHour float64 `json:"load_balancer_unit_hour"`
 	InternetGB       float64 `json:"internet_gb"`
-	RegionalGB       float64 `json:"regional_gb"` // between zones or through a public address; both sides together
-	NATGB            float64 `json:"nat_gb"`
+	// RegionalGB is for traffic between zones or through a public address, both sides together.
+	RegionalGB float64 `json:"regional_gb"`
+	NATGB      float64 `json:"nat_gb"`
 
 	TransitGatewayHour  float64 `json:"transit_gateway_hour"` // for each attachment
 	TransitGatewayGB    float64 `json:"transit_gateway_gb"`
-	EndpointHour        float64 `json:"endpoint_hour"` // of PrivateLink, for each zone
+	EndpointHour        float64 `json:"endpoint_hour"` // a PrivateLink endpoint in one zone
 	EndpointGB          float64 `json:"endpoint_gb"`
 	NetworkBalancerHour float64 `json:"network_load_balancer_hour"`
 

@@ -8,8 +8,8 @@ const zones = 3
 // Cluster is a deployment of terraform/examples/production.
 type Cluster struct {
 	Nodes    int
-	Type     string // of the instances
-	Internal bool   // has an internal load balancer
+	Type     string // instance type
+	Internal bool   // whether it has an internal load balancer
 }
 
 // clusterFor returns the smallest cluster of c7gd instances that has the cores.
@@ -26,14 +26,14 @@ func clusterFor(cores float64) Cluster {
 // TestProduction in integration/terraform compares their results, in the manual, with those outputs.
 const (
 	secretPoll    = 4  // seconds between two reads of a secret
-	serverMetrics = 19 // of each node, and of all edges together
-	nodeAlarms    = 19 // of each node
+	serverMetrics = 19 // metrics of each node, and of all edges together
+	nodeAlarms    = 19 // alarms per node
 )
 
 // Fixed returns the monthly price of an idle cluster without S3. Each load balancer has one capacity unit.
 func (p Prices) Fixed(c Cluster) float64 {
 	node := p.Hours*(p.InstanceHour[c.Type]+p.AddressHour) + 10*p.DiskGBMonth + 2*p.Every(secretPoll, p.SecretCall) +
-		(serverMetrics+5)*p.MetricMonth + nodeAlarms*p.AlarmMonth // a node also reports its disk and its conditions
+		(serverMetrics+5)*p.MetricMonth + nodeAlarms*p.AlarmMonth // 5 for disk and conditions
 	shared := p.Hours*(p.BalancerHour+p.BalancerUnitHour+zones*p.AddressHour) + 3*p.SecretMonth + 3*p.AlarmMonth + p.DashboardMonth
 	if c.Internal {
 		shared += p.InternalBalancer()

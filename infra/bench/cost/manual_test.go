@@ -216,7 +216,8 @@ func (m manual) aws() []passage {
 			exact(m.RegionalGB), replication(traffic.Large, 0), replication(traffic.Token, 30_000), replication(traffic.Token, 0)),
 		phrase("| # per unit and hour", exact(m.BalancerUnitHour)),
 		phrase("edges | # a month for the first two, # for each further one", dollars(m.Edges(2)), dollars(m.Edges(3)-m.Edges(2))),
-		phrase("the Lambda | # per million reads of 0.1 s", cents(1e6*(m.LambdaRequest+0.1*0.5*m.LambdaGBSecond))), // with 0.5 GB
+		// The function has 0.5 GB.
+		phrase("the Lambda | # per million reads of 0.1 s", cents(1e6*(m.LambdaRequest+0.1*0.5*m.LambdaGBSecond))),
 		phrase("logs in CloudWatch | # per GB", exact(m.LogGB)),
 		phrase("traces in X-Ray | # per million", exact(1e6*m.Trace)),
 	}

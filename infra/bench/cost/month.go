@@ -4,15 +4,15 @@ import "ursula/infra/bench/traffic"
 
 const (
 	gb          = 1e9
-	objectBytes = 8 << 20 // that a busy group writes for each PUT
+	objectBytes = 8 << 20 // size of a busy group's PUT
 
 	// The load balancer adds a TLS record to each packet that the benchmark counted.
 	packetOverhead = traffic.PacketHeader + 22
 
-	utilization        = 0.5    // of the cores: the rest is for peaks and the loss of a node
+	utilization        = 0.5    // busy share of cores; the rest is for peaks and a node's loss
 	deliveriesPerCore  = 20_000 // a second, beyond the one that an append's CPU includes
-	connectionsPerUnit = 3_000  // of a load balancer
-	traceShare         = 0.01   // of the requests, without the limit
+	connectionsPerUnit = 3_000  // connections in one capacity unit of a load balancer
+	traceShare         = 0.01   // share of requests that are traced, without the limit
 	tracesPerNode      = 1      // a second, at most
 )
 
@@ -21,7 +21,7 @@ type Workload struct {
 	Load        traffic.Load
 	Appends     float64 // a second
 	Deliveries  float64 // a second
-	Connections float64 // of readers
+	Connections float64 // readers' open connections
 	Stored      float64 // the share of the payload that is left after compression in S3
 
 	Gzip       bool // readers get it
@@ -32,12 +32,12 @@ type Workload struct {
 // Bill has the items of a month, in US dollars.
 type Bill struct {
 	Cluster Cluster
-	Cores   float64 // that the load needs
+	Cores   float64 // cores that the load needs
 
 	Fixed   float64 // see Prices.Fixed
-	Units   float64 // of the load balancers, beyond the first of each
-	Writers float64 // their traffic through the public load balancer
-	Readers float64 // their traffic to the internet
+	Units   float64 // capacity units of the load balancers, beyond the first of each
+	Writers float64 // writers' traffic through the public load balancer
+	Readers float64 // readers' traffic to the internet
 	Zones   float64 // traffic between the nodes
 	Traces  float64
 	S3      float64 // requests, and a month's storage of a month's appends

@@ -35,7 +35,8 @@ func release05(streams float64) (Prices, Workload) {
 		S3Put: 5e-6, S3Get: 4e-7, S3GBMonth: 0.023,
 	}
 	packet := func(bytes float64) traffic.Flow { return traffic.Flow{Bytes: bytes, Packets: 1} }
-	const cpu = (1e6/3_000.0 + 1e6/20_000.0) / 2 // it planned 3,000 appends or 20,000 deliveries for a half-busy core
+	// The plan was 3,000 appends or 20,000 deliveries for a half-busy core.
+	const cpu = (1e6/3_000.0 + 1e6/20_000.0) / 2
 	load := traffic.Load{
 		Payload: 50,
 		Append:  traffic.Exchange{Up: packet(485), Down: packet(361)},
@@ -50,7 +51,8 @@ func TestMonthReproducesTheBillOfRelease05(t *testing.T) {
 	p, w := release05(1_000)
 	total := func(streams float64) float64 { _, w := release05(streams); return p.Month(w).Total() }
 	b := p.Month(w)
-	added := zones * ((serverMetrics-14)*p.MetricMonth + (nodeAlarms-11)*p.AlarmMonth) // the monitoring that 0.5 lacked
+	// Release 0.5 lacked this monitoring.
+	added := zones * ((serverMetrics-14)*p.MetricMonth + (nodeAlarms-11)*p.AlarmMonth)
 	saving := func(change func(*Workload)) float64 {
 		changed := w
 		change(&changed)
@@ -75,7 +77,8 @@ func TestMonthReproducesTheBillOfRelease05(t *testing.T) {
 		{"saving of the internal load balancer", saving(func(w *Workload) { w.Internal = true }), 1_540},
 	} {
 		t.Logf("%s: $%.0f", item.name, item.got)
-		if !(math.Abs(item.got-item.want) <= max(0.02*item.want, 1)) { // the wanted amounts are whole dollars
+		// The wanted amounts are whole dollars.
+		if !(math.Abs(item.got-item.want) <= max(0.02*item.want, 1)) {
 			t.Errorf("%s: got $%.0f, want $%.0f within 2%%", item.name, item.got, item.want)
 		}
 	}

@@ -11,9 +11,10 @@ type Measure struct{ Run, Target, Figure string }
 
 // Goal is a bound of one figure.
 type Goal struct {
-	What     string
-	Of       Measure
-	Against  string  // another target of the run: the figure is then the median of the rounds' ratios to that target's
+	What string
+	Of   Measure
+	// Against names another target of the run. The figure is then the median of the rounds' ratios to that target's.
+	Against  string
 	AtLeast  bool    // a lower bound; else an upper one
 	Bound    float64 // in the unit of the figure
 	Zero     bool    // a Bound of 0 is meant; otherwise it stands for none
@@ -124,7 +125,8 @@ func replays() []Goal {
 		{What: "waves at the edge, a new stream's first token", Of: of("first-token", "edge", "waves"), Zero: true},
 		{What: "one replay of 200 MB", Of: of("large", "node", "rate"), AtLeast: true, Bound: 180},
 		{What: "the same if the processes were four times as fast", Of: of("large-slowed", "node", "rate")},
-		{What: "requests of that replay", Of: of("large", "node", "requests"), Bound: 30}, // release 0.7 needs 28
+		// Release 0.7 needs 28 requests.
+		{What: "requests of that replay", Of: of("large", "node", "requests"), Bound: 30},
 		{What: "the same after eight abandoned downloads", Of: of("abandoned", "node", "requests"), Factor: 1.1, Baseline: of("large", "node", "requests")},
 		{What: "16 replays at once, bytes fetched / bytes read", Of: of("crowd", "node", "fetched / read"), Bound: 1.1},
 		{What: "round trips at a follower, 2 MB by SSE", Of: of("trips-sse", "follower", "round trips"), Bound: 3},

@@ -15,11 +15,11 @@ type Verdict struct {
 	Goal
 	Limit    bench.Figure // Bound plus Factor times the baseline
 	Measured bench.Figure
-	Medians  [2]bench.Figure // of both targets, if Measured is a ratio
-	Ratios   []float64       // of the rounds in ascending order, if Measured is a ratio
+	Medians  [2]bench.Figure // both targets' medians, if Measured is a ratio
+	Ratios   []float64       // the rounds' ratios in ascending order, if Measured is a ratio
 	Missing  string          // why there is no measured figure or no limit, "" if there are
-	Stolen   []string        // shares of CPU time that the hypervisor took, for each target that has one
-	Errors   int64           // of the run; then its figures do not count
+	Stolen   []string        // share of CPU time stolen, for each target that reports it
+	Errors   int64           // the run's errors; with any, its figures do not count
 }
 
 // Met reports whether the goal is reached.

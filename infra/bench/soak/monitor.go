@@ -166,7 +166,8 @@ func (m *monitor) pending() (names []string) {
 	last, seen := m.samples[len(m.samples)-1], map[string]time.Time{}
 	for i, s := range m.samples[1:] {
 		for _, name := range events(m.samples[i], s) {
-			if name == "compaction" || name == "first snapshot" || seen[name].IsZero() { // the others recur as long as the load lasts
+			// The other events recur as long as the load lasts.
+			if name == "compaction" || name == "first snapshot" || seen[name].IsZero() {
 				seen[name] = s.at
 			}
 		}

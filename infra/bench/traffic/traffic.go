@@ -12,7 +12,7 @@ const (
 
 // Report has the averages for one append of JSON, with producer headers and a bearer token, on three nodes.
 type Report struct {
-	Version string `json:"version"` // of the servers
+	Version string `json:"version"` // the servers' version
 	Loads   []Load `json:"loads"`
 }
 
@@ -22,7 +22,7 @@ type Load struct {
 	Payload int    `json:"payload"` // bytes of the request's body
 
 	Append   Exchange `json:"append"`
-	SSE      Exchange `json:"sse"`       // of a reader that stays connected
+	SSE      Exchange `json:"sse"`       // traffic of a reader that stays connected
 	SSEGzip  Exchange `json:"sse_gzip"`  // the same with Accept-Encoding: gzip
 	LongPoll Exchange `json:"long_poll"` // one request and its response, without gzip
 
@@ -37,17 +37,18 @@ type Exchange struct {
 
 // Flow is the traffic in one direction.
 type Flow struct {
-	Bytes   float64 `json:"bytes"`   // without the headers of IP and TCP
-	Packets float64 `json:"packets"` // with those that only acknowledge
+	Bytes   float64 `json:"bytes"`   // IP and TCP headers are excluded
+	Packets float64 `json:"packets"` // bare acknowledgements are included
 }
 
 // Between is the traffic among the nodes, which use TLS. Each stream has one SSE reader, and clients use any node.
 // Batches grow with the rate, so the traffic for one append falls.
 type Between struct {
 	Rate    int     `json:"rate"`  // appends a second, in the whole cluster
-	Bytes   float64 `json:"bytes"` // with PacketHeader for each packet
+	Bytes   float64 `json:"bytes"` // PacketHeader is included for each packet
 	Packets float64 `json:"packets"`
-	CPU     float64 `json:"cpu_us"` // microseconds of all nodes, with the delivery; the price table sizes its machines by it
+	// CPU is the microseconds of all nodes, with the delivery. The price table sizes its machines by it.
+	CPU float64 `json:"cpu_us"`
 }
 
 // PacketHeader is the size of the headers of IPv4 and TCP, with timestamps.

@@ -26,7 +26,7 @@ const plainText = "Content-Type: text/plain\r\n"
 // writer writes one stream after another.
 type writer struct {
 	*client
-	appends int           // to each stream; with none, the creates are measured instead
+	appends int           // appends per stream; with none, the creates are measured instead
 	pause   time.Duration // the mean, between two appends
 	took    []time.Duration
 	written bytes.Buffer // the lines for verify
