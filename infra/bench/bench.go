@@ -10,7 +10,7 @@
 //
 // A Target may be a cluster, whose nodes act as one server. Each request then goes to a
 // node drawn at random, and a connection that lasts, such as a subscriber's, to the
-// nodes in turn.
+// nodes in turn. Target.ToLeaders is for clusters that redirect instead.
 //
 // The package knows HTTP, /proc, and enough of NATS to use JetStream.
 // It does not know any server's code.

@@ -15,11 +15,14 @@ type call struct {
 	seq       uint64
 	payloads  *payloads // nil if the body never changes
 	trailer   int       // bytes of a request after its body
+	leader    int       // node that gets every request, if hasLeader
+	hasLeader bool
 }
 
 // newCall builds the requests that differ in their host only.
 func newCall(t Target, method, path string, body []byte, fields ...field) *call {
 	c := &call{}
+	c.leader, c.hasLeader = t.leader(path)
 	for _, to := range t.nodes {
 		c.requests = append(c.requests, request(method, to, path, body, fields...))
 	}
@@ -32,6 +35,14 @@ func (c *call) numbered() *call {
 		c.seqFields = append(c.seqFields, seqField(r))
 	}
 	return c
+}
+
+// node picks the node for the next request.
+func (c *call) node(l link) int {
+	if c.hasLeader {
+		return c.leader
+	}
+	return l.randomNode()
 }
 
 // to returns the request for a node, valid until the next call.

@@ -84,7 +84,7 @@ func (f Fanout) result(t Target, rec *recorder, s usageDelta) Result {
 
 // publish sends messages at the rate until the window has closed, and then the last one.
 func (f Fanout) publish(ctx context.Context, t Target, run string, opts Options, rec *recorder) (usageDelta, error) {
-	l, err := t.link(ctx)
+	l, err := t.serving(t.streamPath(run, 0)).link(ctx)
 	if err != nil {
 		return usageDelta{}, fmt.Errorf("publisher: %w", err)
 	}
@@ -260,7 +260,7 @@ func subscribeAll(ctx context.Context, t Target, run string, n int, progress fun
 }
 
 func subscribeTo(ctx context.Context, t Target, run string, i int) (*subscriber, error) {
-	c, err := t.dial(ctx, i)
+	c, err := t.serving(t.streamPath(run, 0)).dial(ctx, i)
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,8 @@ type worker struct {
 // replaced: a server that drops connections under load has failed the run.
 func (w *worker) run() {
 	for i := 0; !w.load.ending.Load(); i++ {
-		call, node := w.calls[i%len(w.calls)], w.link.randomNode()
+		call := w.calls[i%len(w.calls)]
+		node := call.node(w.link)
 		start, h, err := w.send(i, w.link[node], call.to(node))
 		switch {
 		case err != nil && w.load.ending.Load():

@@ -140,14 +140,15 @@ func forEachOn(ctx context.Context, t Target, connections, n int, do func(c *con
 // createStreams makes streams 0..n-1 of a run.
 func createStreams(ctx context.Context, t Target, run string, n int, mediaType string, body []byte) error {
 	return forEach(ctx, t, n, func(c *conn, i int) error {
-		return expect(c, request("PUT", c.host, t.streamPath(run, i), body, contentType(mediaType)))
+		return t.manage(ctx, c, "PUT", t.streamPath(run, i), body, contentType(mediaType))
 	})
 }
 
 // deleteStreams deletes the streams of a run, best effort. Later runs use other names.
 func deleteStreams(ctx context.Context, t Target, run string, n int) {
-	_ = forEach(context.WithoutCancel(ctx), t, n, func(c *conn, i int) error {
-		return expect(c, request("DELETE", c.host, t.streamPath(run, i), nil))
+	ctx = context.WithoutCancel(ctx)
+	_ = forEach(ctx, t, n, func(c *conn, i int) error {
+		return t.manage(ctx, c, "DELETE", t.streamPath(run, i), nil)
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 // Target is what is loaded: one server, or the nodes of a cluster that act as one.
@@ -19,11 +20,13 @@ type Target struct {
 	PIDs  []int  // processes whose CPU and memory are read; empty: unknown
 	nodes []host
 	path  string // the root's path on every node, without a trailing slash
+
+	leaders *sync.Map // index of a node by stream path; nil without ToLeaders
 }
 
 // only is the target with one of its nodes.
 func (t Target) only(node int) Target {
-	t.nodes = t.nodes[node : node+1]
+	t.nodes, t.leaders = t.nodes[node:node+1], nil
 	return t
 }
 

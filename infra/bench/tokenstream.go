@@ -24,7 +24,8 @@ type answer struct {
 func newAnswer(t Target, tokens *payloads, batch int) answer {
 	var id [32]byte
 	_, _ = rand.Read(id[:])
-	path := fmt.Sprintf("%s/chats/%x-%x-%x-%x-%x", t.path, id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
+	// The name has no slash, because some servers allow none within a bucket.
+	path := fmt.Sprintf("%s/chats-%x-%x-%x-%x-%x", t.path, id[:4], id[4:6], id[6:8], id[8:10], id[10:16])
 	return answer{tokens: tokens, batch: batch, start: mrand.IntN(poolSize), path: path, producer: fmt.Sprintf("%x", id[16:])}
 }
 
@@ -169,13 +170,19 @@ func (c *tokenClients) openHTTP(ctx context.Context, t Target, a answer, i int) 
 	if t.nodes[0].tls != nil {
 		return errors.New("tokens are not measured over https")
 	}
+	setup, err := t.dial(ctx, i)
+	if err != nil {
+		return err
+	}
+	defer setup.close()
+	if err := t.manage(ctx, setup, "PUT", a.path, nil, contentType(mediaJSON)); err != nil {
+		return err
+	}
+	t = t.serving(a.path)
 	fields := append(producerFields(a.producer), contentType(mediaJSON), field{"X-Forwarded-For", "192.0.2.7"}, field{"X-Forwarded-Proto", "https"})
 	c.call = newCall(t, "POST", a.path, a.blank(), fields...).numbered()
 	c.writer, err = t.link(ctx)
 	if err != nil {
-		return err
-	}
-	if err := a.create(c.writer.any()); err != nil {
 		return err
 	}
 	c.reader, err = t.dial(ctx, i)

@@ -1,10 +1,12 @@
-// Command tokens is the program behind integration/bench/tokens.sh. It is not released, so its flags may change.
+// Command tokens is the program behind integration/bench/tokens.sh and tonbo.sh. It is not
+// released, so its flags may change.
 //
 //	tokens measure FLAGS FIGURE...      measures one target, and writes a report for each figure
 //	tokens peak FLAGS                   measures the peaks of several targets in turns, and writes one report
 //	tokens traffic FLAGS                writes the traffic of several sizes of append to traffic.json
 //	tokens summary DIRECTORY            prints the medians of the reports, and the goals
 //	tokens compare DIRECTORY RUN BASE  prints all figures of one run, with their ratios to those of the target BASE
+//	tokens ratios DIRECTORY TARGET,... RUN...  prints the first target's ratios to the others
 package main
 
 import (
@@ -58,8 +60,14 @@ func run(ctx context.Context, args []string) error {
 			return compare(os.Stdout, runs[args[2]], args[3])
 		}
 		return summarize(os.Stdout, runs)
+	case len(args) > 3 && args[0] == "ratios":
+		runs, err := goals.Load(args[1])
+		if err != nil {
+			return err
+		}
+		return writeRatios(os.Stdout, runs, strings.Split(args[2], ","), args[3:])
 	}
-	return errors.New("usage: tokens measure FLAGS FIGURE... | peak FLAGS | traffic FLAGS | summary DIRECTORY | compare DIRECTORY RUN BASE")
+	return errors.New("usage: tokens measure FLAGS FIGURE... | peak FLAGS | traffic FLAGS | summary DIRECTORY | compare DIRECTORY RUN BASE | ratios DIRECTORY TARGET,... RUN...")
 }
 
 // settings are the flags of the commands that measure.
@@ -90,11 +98,15 @@ func parse(args []string) (s settings, rest []string, err error) {
 	flags.StringVar(&s.version, "version", "", "the servers' version, for traffic.json")
 	flags.IntVar(&s.round, "round", 1, "number of the round")
 	flags.IntVar(&s.rounds, "rounds", 9, "number of rounds of the peak")
+	leaders := flags.Bool("leaders", false, "send each stream's requests to the node that does not redirect them; for measure")
 	_ = flags.Parse(args) // it exits on errors
 	if len(s.targets) == 0 {
 		return s, nil, errors.New("-target is missing")
 	}
 	s.target = s.targets[0]
+	if *leaders {
+		s.target = s.target.ToLeaders()
+	}
 	s.opts.Progress = func(line string) { fmt.Fprintln(os.Stderr, line) }
 	return s, flags.Args(), nil
 }
@@ -140,7 +152,8 @@ const (
 	countedToken = 50  // for bytes
 )
 
-// measure takes one of rate-N, bytes, browser, readers-N and gzip-readers-N.
+// measure takes one of rate-N, bytes, browser, readers-N, gzip-readers-N, fanout-N, append-N,
+// 16KiB, replay, bootstrap and idle.
 func (s settings) measure(ctx context.Context, figure string) (bench.Result, error) {
 	half := s.opts
 	half.Duration /= 2
@@ -158,12 +171,29 @@ func (s settings) measure(ctx context.Context, figure string) (bench.Result, err
 		return s.fanout(ctx, s.target, n)
 	case kind == "gzip-readers-" && n > 0:
 		return s.fanout(ctx, s.target.AsBrowser(), n)
+	case kind == "fanout-" && n > 0:
+		return s.runStrictly(ctx, s.target, bench.Fanout{Subscribers: n, Rate: 30, Payload: 256})
+	case kind == "append-" && n > 0:
+		return s.runStrictly(ctx, s.target, bench.Append{Streams: n, Payload: 256, Producer: true})
+	case figure == "16KiB":
+		return s.runStrictly(ctx, s.target, bench.Append{Streams: 50, Payload: 16 << 10, Producer: true})
+	case figure == "replay":
+		return s.runStrictly(ctx, s.target, bench.Reopen{Streams: 24, Messages: 100, Size: 1 << 10})
+	case figure == "bootstrap":
+		return s.runStrictly(ctx, s.target, bench.Reopen{Streams: 24, Messages: 100, Size: 1 << 10, Snapshot: 64 << 10})
+	case figure == "idle":
+		return s.runStrictly(ctx, s.target, bench.Idle{})
 	}
 	return bench.Result{}, errors.New("no such figure")
 }
 
 func (s settings) fanout(ctx context.Context, t bench.Target, readers int) (bench.Result, error) {
-	r, err := bench.Fanout{Subscribers: readers, Rate: 2, Payload: 256}.Run(ctx, t, s.opts)
+	return s.runStrictly(ctx, t, bench.Fanout{Subscribers: readers, Rate: 2, Payload: 256})
+}
+
+// runStrictly fails if any operation does.
+func (s settings) runStrictly(ctx context.Context, t bench.Target, w bench.Workload) (bench.Result, error) {
+	r, err := w.Run(ctx, t, s.opts)
 	if err == nil && r.ErrorCount() > 0 {
 		err = fmt.Errorf("errors: %v", r.Errors)
 	}
