@@ -26,6 +26,8 @@ NODE_DIRS := integration/conformance integration/client integration/peer integra
 PEER_DIR := integration/peer
 RUST_PEER_VERSION := 0.1.5
 RUST_PEER := $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION)/bin/durable-streams-server
+TONBO_VERSION := 0.11.5
+TONBO := $(PEER_DIR)/ursula-$(TONBO_VERSION)/bin/ursula
 PYTHON_DIR := integration/client/python_modules
 PYTHON_LINT_DIR := bin/python-lint
 PYTHON_RELAY_DIR := bin/python-relays
@@ -371,7 +373,8 @@ needed = $(if $(filter $(1),$(or $(PARTS),default)),$(2))
 .PHONY: bench bench-cluster bench-growth bench-cold bench-idle bench-follow bench-edge bench-turns
 bench: build bin/soak bin/tokens s3-server $(call needed,default goals tokens one-group %jetstream,bin/nats-server) \
     $(call needed,default goals tokens %electric reference edge edge-fanout,$(ELECTRIC)) $(call needed,reference,$(PEER_DIR)/node_modules/.package-lock.json) \
-    $(call needed,default documents replay,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda)
+    $(call needed,default documents replay,$(SDK)/dist/index.js) $(call needed,year%,bin/year bin/age) $(call needed,replay,bin/ursula-lambda) \
+    $(call needed,tonbo,$(TONBO))
 bench: ## compare with other servers and the goals, or run only PARTS (integration/README.md)
 	@$(BENCH) $(PARTS)
 bench-cluster: build bin/nats-server ## measure three nodes on this machine beside NATS JetStream, and compare with the goals
@@ -441,6 +444,11 @@ docs/examples/node_modules/.package-lock.json: $(SDK)/dist/index.js
 $(RUST_PEER):
 	cargo install --quiet --locked --root $(PEER_DIR)/durable-streams-$(RUST_PEER_VERSION) durable-streams@$(RUST_PEER_VERSION)
 
+# The crate has no profile. These settings are `performance`, which its own Dockerfile builds.
+$(TONBO):
+	RUSTC_BOOTSTRAP=1 CARGO_PROFILE_RELEASE_OPT_LEVEL=3 CARGO_PROFILE_RELEASE_LTO=thin CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1 \
+	    cargo install --locked --root $(PEER_DIR)/ursula-$(TONBO_VERSION) ursula@$(TONBO_VERSION)
+
 .PHONY: python-modules
 python-modules: $(PYTHON_DIR)/.installed $(PYTHON_LINT_DIR)/.installed $(PYTHON_RELAY_DIR)/.installed $(PYTHON_BUILD_DIR)/.installed ## install the pinned Python packages
 
@@ -465,4 +473,4 @@ system-packages: ## install three browsers, nginx, HAProxy and others where they
 
 .PHONY: clean
 clean: ## remove what was built and installed
-	rm -rf bin $(LONG_MODULES) $(PYTHON_DIR) $(SDK)/dist $(PEER_DIR)/durable-streams-* $(NODE_DIRS:%=%/node_modules)
+	rm -rf bin $(LONG_MODULES) $(PYTHON_DIR) $(SDK)/dist $(PEER_DIR)/durable-streams-* $(PEER_DIR)/ursula-* $(NODE_DIRS:%=%/node_modules)

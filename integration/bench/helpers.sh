@@ -80,10 +80,14 @@ reset() {
     rm -rf "${work:?}"/* "${tmpfs:?}"/*
 }
 
+# require_free N fails if another run's server would pass for this one, and get its load.
+require_free() {
+    if (: <"/dev/tcp/127.0.0.1/$(port "$1" 1)") 2>/dev/null; then die "$(address "$1" 1) is in use: set BENCH_PORT"; fi
+}
+
 # The following functions take a server's number, or a cluster's numbers as one word, and then flags.
 ursula() {
-    # Another run's server would pass for this one, and get its load.
-    if (: <"/dev/tcp/127.0.0.1/$(port "$1" 1)") 2>/dev/null; then die "$(address "$1" 1) is in use: set BENCH_PORT"; fi
+    require_free "$1"
     launch "$1" "$binary" "${@:2}" --listen "$(address "$1")" --admin-listen "$(address "$1" 1)" --log-level warn
 }
 # shellcheck disable=SC2086 # BENCH_FLAGS is a list of words

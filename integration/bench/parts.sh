@@ -4,6 +4,7 @@
 source integration/bench/helpers.sh
 source integration/bench/soak.sh
 source integration/bench/tokens.sh
+source integration/bench/tonbo.sh
 source integration/bench/year.sh
 
 realistic=(--producer --content-type application/json)
@@ -18,7 +19,8 @@ part_electric() {
     appends electric "${peers[@]}"
     compare electric-1 "${peers[@]}" append --streams 1
     compare electric-catchup "${peers[@]}" catchup
-    compare electric-16KiB "${peers[@]}" append --streams 50 --payload 16KiB
+    # Shorter turns either meet a burst of background work or miss it.
+    warmup=1s duration=5s compare electric-16KiB "${peers[@]}" append --streams 50 --payload 16KiB
 }
 
 # against_jetstream REPORT STREAMS FLAGS...
